@@ -168,6 +168,10 @@ struct io_ops {
     int (*file_lock)(struct io *io, int dir_fd, const char *name);
     int (*dir_open)(struct io *io, int dir_fd, const char *name, enum io_open_flags flags);
     int (*dir_sync)(struct io *io, int dir_fd);
+    /* Swaps two names atomically. Returns -EINVAL or -ENOSYS where that is not supported. */
+    int (*dir_exchange)(struct io *io, int dir_fd, const char *one, const char *other);
+    /* Removes a file, or a directory and everything in it. Succeeds if there is none. */
+    int (*tree_remove)(struct io *io, int dir_fd, const char *name);
 
     /* Jobs start in order, a few at a time. There is no cap: each owner embeds its own job. */
     void (*offload)(struct io *io, struct io_job *job);

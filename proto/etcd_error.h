@@ -81,7 +81,7 @@
     X(ETCD_E_REPLACEMENT_PENDING, GRPC_FAILED_PRECONDITION,                                       \
       "holdfast: that member is part of a pending replacement; wait, or remove the learner")      \
     X(ETCD_E_MEMBER_UNARCHIVED, GRPC_FAILED_PRECONDITION,                                         \
-      "holdfast: --restore-if-empty needs the previous membership change to be archived first; "  \
+      "holdfast: --if-empty=restore needs the previous membership change to be archived first; "  \
       "retry, or see `holdfastctl backup status`")                                                \
     X(ETCD_E_WITNESS_VOTERS, GRPC_FAILED_PRECONDITION,                                            \
       "holdfast: a witness needs an even number of voting members")                               \

@@ -1,3 +1,4 @@
+#include <dirent.h>
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -9,6 +10,7 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/shortage.h"
+#include "base/syscalls.h"
 #include "rpc/loop/internal.h"
 
 /* Only the node may read its data. */
@@ -199,4 +201,31 @@ int loop_dir_sync(struct io *io, int dir_fd)
 {
     (void)io;
     return sync_retrying(dir_fd, fsync);
+}
+
+int loop_dir_exchange(struct io *io, int dir_fd, const char *one, const char *other)
+{
+    (void)io;
+    return syscall_exchange(dir_fd, one, other) < 0 ? -errno : 0;
+}
+
+int loop_tree_remove(struct io *io, int dir_fd, const char *name)
+{
+    int err = loop_file_remove(io, dir_fd, name);
+    if (err != -ENOTEMPTY && err != -EEXIST)
+        return err == -ENOENT ? 0 : err;
+    int fd = open_retrying(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+    if (fd < 0)
+        return fd;
+    DIR *dir = fdopendir(fd);
+    if (!dir) {
+        close(fd);
+        return -ENOMEM;
+    }
+    err = 0;
+    for (const struct dirent *entry; err == 0 && (entry = readdir(dir));)
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+            err = loop_tree_remove(io, fd, entry->d_name);
+    closedir(dir);
+    return err == 0 ? loop_file_remove(io, dir_fd, name) : err;
 }

@@ -314,6 +314,8 @@ int loop_file_remove(struct io *io, int dir_fd, const char *name);
 int loop_file_lock(struct io *io, int dir_fd, const char *name);
 int loop_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags);
 int loop_dir_sync(struct io *io, int dir_fd);
+int loop_dir_exchange(struct io *io, int dir_fd, const char *one, const char *other);
+int loop_tree_remove(struct io *io, int dir_fd, const char *name);
 uint64_t loop_random(struct io *io); /* in loop.c */
 
 /* ---- jobs.c ---- */

@@ -17,6 +17,8 @@ struct io *plain_files_io(void)
         .file_lock = loop_file_lock,
         .dir_open = loop_dir_open,
         .dir_sync = loop_dir_sync,
+        .dir_exchange = loop_dir_exchange,
+        .tree_remove = loop_tree_remove,
     };
     static struct io io = { .ops = &ops };
     return &io;

@@ -154,6 +154,7 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.has_leader = hello->has_leader;
     pb.restored_index = hello->restored_index;
     pb.token_hash = hello->token_hash;
+    pb.generation = hello->generation;
     pb.may_be_copy = hello->may_be_copy;
     pb.was_converted = hello->was_converted;
     pb.to_converted = hello->to_converted;
@@ -203,6 +204,7 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         .has_leader = pb->has_leader,
         .restored_index = pb->restored_index,
         .token_hash = pb->token_hash,
+        .generation = pb->generation,
         .may_be_copy = pb->may_be_copy,
         .was_converted = pb->was_converted,
         .to_converted = pb->to_converted,
@@ -348,6 +350,11 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     pb.first_term = query->first_term;
     pb.group_hash = query->group_hash;
     pb.is_manual = query->is_manual;
+    pb.moving_id = query->moving_id;
+    pb.moving_generation = query->moving_disk.generation;
+    if (query->moving_id != 0)
+        pb.moving_incarnation =
+            pb_of_slice(slice_of(query->moving_disk.incarnation, PEER_INCARNATION_BYTES));
     pb.recipient_url = pb_string(query->recipient_url ? query->recipient_url : "");
     Holdfastpb__History history;
     pb.history = history_encode(query->history, &history);
@@ -370,6 +377,7 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
 {
     if (pb->n_peer_urls == 0 || pb->n_peer_urls > PEER_URLS_MAX ||
         (unsigned)pb->kind > PEER_JOIN_REPORT ||
+        pb->moving_incarnation.len > PEER_INCARNATION_BYTES ||
         pb->state_hashes.len > sizeof ret_query->point.hashes)
         return false;
     *ret_query = (struct peer_join_query){
@@ -380,10 +388,13 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
         .first_term = pb->first_term,
         .group_hash = pb->group_hash,
         .is_manual = pb->is_manual,
+        .moving_id = pb->moving_id,
+        .moving_disk.generation = pb->moving_generation,
         .recipient_url = pb->recipient_url[0] != '\0' ? pb->recipient_url : NULL,
         .history = history_decode(pb->history),
         .point = { .hash_count = (uint32_t)(pb->state_hashes.len / sizeof(uint64_t)) },
     };
+    slice_copy(ret_query->moving_disk.incarnation, slice_of_pb(pb->moving_incarnation));
     if (pb->point)
         ret_query->point.pos = (struct raft_pos){ pb->point->term, pb->point->index };
     for (size_t i = 0; i < ret_query->point.hash_count; i++)

@@ -310,7 +310,9 @@ bool peer_handshake_on_message(struct peer_conn *c, const Holdfastpb__PeerMessag
         return false; /* a log reader may send only further queries */
     if (message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY) {
         request.type = REQUEST_JOIN;
-        return peer_decode_join_query(message->join_query, &request.join) && serve(c, &request);
+        bool is_valid = peer_decode_join_query(message->join_query, &request.join);
+        request.join.stream = &c->stream;
+        return is_valid && serve(c, &request);
     }
     if (message->message_case != HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO ||
         message->hello->refusal[0] != '\0')

@@ -318,6 +318,7 @@ void peer_member_on_hello(struct peer_member *m, struct peer_conn *c,
         return; /* the handler has removed the member */
     m->run_id_known = true;
     memcpy(m->run_id, c->run_id, PEER_INCARNATION_BYTES);
+    m->disk.generation = hello->generation;
     memcpy(m->disk.incarnation, hello->incarnation, PEER_INCARNATION_BYTES);
     m->takes_pings = hello->takes_pings;
     m->disk.was_converted = hello->was_converted;

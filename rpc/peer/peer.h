@@ -90,6 +90,7 @@ struct peer_hello {
     bool has_leader;
     uint64_t member_before; /* the sender was a member just before this log index; 0: unknown */
     uint64_t token_hash;    /* of its --initial-cluster-token */
+    uint32_t generation;    /* of its incarnation (server/cluster/move.h) */
     bool may_be_copy;       /* it has moved, and no member has reached it there yet */
     bool was_converted;     /* its data directory comes from etcd */
     bool to_converted;      /* the recipient's must come from etcd, although none is recorded yet */
@@ -105,6 +106,7 @@ struct peer_hello {
 /* A member's data directory, as described by its Hello. */
 struct peer_disk {
     uint8_t incarnation[PEER_INCARNATION_BYTES];
+    uint32_t generation;
     bool was_converted;
 };
 
@@ -241,6 +243,8 @@ enum peer_join_kind {
     PEER_JOIN_REPORT,       /* the same, which reports its applied position as `point` */
 };
 
+struct wire_stream;
+
 struct peer_join_query {
     const char *name;
     const char *zone;        /* "": none */
@@ -254,7 +258,12 @@ struct peer_join_query {
     /* The peer URL of the node that the request is meant for, since a stale DNS record may lead to
      * another, even of another cluster. NULL: any node, as behind a load balancer. */
     const char *recipient_url;
-    bool is_manual; /* PEER_JOIN_ADD comes from --join, without --auto-join */
+    bool is_manual; /* PEER_JOIN_ADD comes from --join, without --if-empty=join */
+    /* With PEER_JOIN_EXISTING, the member that asks to be moved to these URLs; 0: none. */
+    uint64_t moving_id;
+    struct peer_disk moving_disk;
+    /* Not sent: the connection that it arrived on, for wire_certifies. May be NULL. */
+    const struct wire_stream *stream;
 };
 
 struct peer_join_response {

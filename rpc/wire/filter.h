@@ -55,6 +55,8 @@ struct wire_filter_ops {
     const char *(*user)(const void *state);
     /* Returns whether the peer has proved that it is `host`. */
     bool (*proves_host)(const void *state, const char *host);
+    /* Optional. Like wire_certifies (stream.h). */
+    bool (*certifies)(const void *state, const char *host);
 };
 
 /* The first member of each filter's struct. */

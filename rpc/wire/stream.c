@@ -620,6 +620,12 @@ const char *wire_cert_name(const struct wire_stream *s)
     return f && f->is_established ? f->filter->ops->user(f->state) : NULL;
 }
 
+bool wire_certifies(const struct wire_stream *s, const char *host)
+{
+    const struct wire_filtered *f = s->filtered;
+    return f && f->state && f->filter->ops->certifies && f->filter->ops->certifies(f->state, host);
+}
+
 bool wire_proves_host(const struct wire_stream *s, const char *host)
 {
     const struct wire_filtered *f = s->filtered;

@@ -385,13 +385,19 @@ static const char *state_user(const void *state)
     return s->user[0] != '\0' ? s->user : NULL;
 }
 
+static bool state_certifies(const void *state, const char *host)
+{
+    const struct tls_state *s = state;
+    X509 *cert = SSL_get0_peer_certificate(s->ssl);
+    return cert && SSL_get_verify_mode(s->ssl) != SSL_VERIFY_NONE &&
+           (!host || tls_cert_is_for_host(cert, host));
+}
+
 static bool state_proves_host(const void *state, const char *host)
 {
     const struct tls_state *s = state;
-    if (s->tls->settings.any_host || SSL_get_verify_mode(s->ssl) == SSL_VERIFY_NONE)
-        return true;
-    X509 *cert = SSL_get0_peer_certificate(s->ssl);
-    return cert && tls_cert_is_for_host(cert, host);
+    return s->tls->settings.any_host || SSL_get_verify_mode(s->ssl) == SSL_VERIFY_NONE ||
+           state_certifies(state, host);
 }
 
 static bool state_is_encrypted(const void *state)
@@ -453,6 +459,7 @@ static const struct wire_filter_ops tls_ops = {
     .is_encrypted = state_is_encrypted,
     .user = state_user,
     .proves_host = state_proves_host,
+    .certifies = state_certifies,
 };
 
 /* ---- the filter ---- */

@@ -44,6 +44,7 @@ struct api_options {
     uint32_t watch_waiting_bytes;
     uint64_t watch_notify_ms;     /* --watch-progress-notify-interval */
     bool client_cert_auth;        /* --client-cert-auth: a certificate's common name is a user */
+    bool accepts_any_peer;        /* a peer port does not verify certificates */
     const struct jwt *jwt;        /* --auth-token jwt; NULL: tokens are simple */
     uint64_t token_ttl_ms;        /* --auth-token-ttl, of simple tokens */
     uint32_t bcrypt_cost;         /* --bcrypt-cost */

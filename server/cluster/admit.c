@@ -8,11 +8,15 @@
 #include "base/log_limit.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
+#include "rpc/wire/stream.h"
 #include "server/cluster/blank.h"
 #include "server/cluster/conflict.h"
 #include "server/cluster/forming.h"
 #include "server/cluster/leader_rpc.h"
 #include "server/cluster/move.h"
+#include "server/keyspace/auth.h"
+#include "server/keyspace/keyspace.h"
+#include "server/keyspace/users.h"
 #include "server/node/replica/state.h"
 
 enum { RPC_BYTES_MAX = 64 << 10 };
@@ -76,7 +80,7 @@ static uint64_t id_for(const struct node *node, const struct peer_join_query *qu
     struct membership_urls peer = { .count = query->peer_url_count };
     for (uint32_t i = 0; i < query->peer_url_count; i++)
         peer.urls[i] = query->peer_urls[i];
-    return membership_joiner_id(&node->membership, &peer, query->name, node->identity.cluster_id);
+    return membership_joiner_id(&node->membership, &peer, query->name, node->record.cluster_id);
 }
 
 static void send_rpc(struct node *node, const Holdfastpb__LeaderRequest *request, uint64_t id)
@@ -107,10 +111,10 @@ static const struct membership_member *namesake_of(const struct node *node,
 static const char *replacement_obstacle(const struct node *node,
                                         const struct membership_member *member)
 {
-    if (member->id == node->identity.member_id || peer_net_is_up(node->peers, member->id))
+    if (member->id == node->record.member_id || peer_net_is_up(node->peers, member->id))
         return "that member is running; stop it, or give the new node another --name";
-    if (!node->options.auto_replace || member->is_in_maintenance)
-        return "that member is in maintenance, or --auto-replace is off; run `holdfastctl member "
+    if (node->options.lifecycle.if_empty == IF_EMPTY_WAIT || member->is_in_maintenance)
+        return "that member is in maintenance, or --if-empty is wait; run `holdfastctl member "
                "replace NAME PEER_URL`";
     return NULL;
 }
@@ -229,13 +233,62 @@ static void hold(const struct node *node, const struct membership_member *awaite
         query->peer_urls[0], awaited->id, awaited->id);
 }
 
+/* A member has all data, and its control socket acts as root. So with authentication, a node that
+ * root has not announced needs a verified certificate. To take the place of `member`, unless that
+ * is NULL, the certificate must have its name or one of its hosts. */
+static bool is_entitled(const struct node *node, const struct peer_join_query *query,
+                        const struct membership_member *member)
+{
+    if (node_auth_refusal(node) == ETCD_OK &&
+        !users_auth(keyspace_users(node->keyspace))->is_enabled)
+        return true;
+    if (!query->stream)
+        return false;
+    for (uint32_t i = 0; member && i < member->peer.count; i++) {
+        struct addr_url url;
+        const char *why;
+        if (addr_parse_url(slice_of_text(member->peer.urls[i]), &url, &why) &&
+            wire_certifies(query->stream, url.host))
+            return true;
+    }
+    return wire_certifies(query->stream, member ? member->name : NULL);
+}
+
+static void hold_for_root(const char *command, const char *name,
+                          const struct peer_join_query *query, struct peer_join_response *response)
+{
+    response->is_held = true;
+    refuse(
+        response,
+        "authentication is enabled, and this node has no verified peer certificate that entitles "
+        "it to this; as root, run `holdfastctl member %s %.60s %s%.150s`",
+        command, name, strcmp(command, "replace") == 0 ? "" : "--peer-urls=", query->peer_urls[0]);
+}
+
+static void handle_move(struct node *node, const struct peer_join_query *query,
+                        struct peer_join_response *response)
+{
+    const struct membership_member *member = membership_by_id(&node->membership, query->moving_id);
+    if (!member || !may_confirm_member(node))
+        return;
+    bool may_begin = is_entitled(node, query, member);
+    if (node_move_on_request(node, member, query, may_begin))
+        response->member_id = member->id;
+    else if (!may_begin && !has_url(member, query))
+        hold_for_root("update", member->name, query, response);
+}
+
 static void handle_unknown_peer(struct node *node, const struct peer_join_query *query,
                                 struct peer_join_response *response)
 {
     uint64_t id = id_for(node, query);
     const struct membership_member *awaited = awaited_replacement(node, query);
+    const struct membership_member *namesake =
+        query->kind == PEER_JOIN_ADD ? namesake_of(node, query) : NULL;
     if (query->kind == PEER_JOIN_EXISTING)
         refuse_unknown(node, query, response);
+    else if (!is_entitled(node, query, namesake))
+        hold_for_root(namesake ? "replace" : "add", query->name, query, response);
     else if (awaited)
         hold(node, awaited, query, response);
     else if (node->admit->refused_id == id)
@@ -325,7 +378,7 @@ static bool is_misdirected(const struct node *node, const struct peer_join_query
 {
     const struct membership_urls meant = { .count = 1, .urls = { query->recipient_url } };
     const struct membership_member *self =
-        membership_by_id(&node->membership, node->identity.member_id);
+        membership_by_id(&node->membership, node->record.member_id);
     if (!query->recipient_url || membership_urls_overlap(node->options.own_peer, &meant) ||
         (self && membership_urls_overlap(&self->peer, &meant)))
         return false;
@@ -342,13 +395,15 @@ void node_on_join(void *owner, const struct peer_join_query *query,
                query->recipient_url, node->options.own_peer->urls[0]);
         return;
     }
-    ret_response->cluster_id = node->identity.cluster_id;
+    ret_response->cluster_id = node->record.cluster_id;
     ret_response->history = node_history(node);
     /* A disk that was restored to an earlier point does not count: the operator has chosen that
      * point, and the other members must not restore a different one. */
     ret_response->is_unformed = node_is_empty(node) || node_is_unused_restore(node);
     ret_response->removed_id = node_blank_removed_id(node);
     const char *conflict = node_conflict_refusal(node, query->history);
+    if (query->kind == PEER_JOIN_POLL && node->record.has_seen_twin)
+        conflict = "it has seen another installation use the archive, and never restores it";
     if (conflict) {
         refuse(ret_response, "%s", conflict);
         return;
@@ -368,6 +423,10 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     if (!node->is_serving || node->is_draining ||
         (node->status.leader == 0 && !node_is_read_only(node)))
         return; /* the joining process retries */
+    if (query->moving_id != 0) {
+        handle_move(node, query, ret_response);
+        return;
+    }
     node_move_on_join_request(node);
     ret_response->is_unstarted = member && !member->has_incarnation;
     if (member && member->has_incarnation && strcmp(member->name, query->name) != 0 &&

@@ -4,15 +4,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/log.h"
 #include "server/cluster/forming.h"
 #include "server/node/replica/state.h"
 
-/* In election timeouts. Restores end further apart, and a late one has to be done over. */
+/* In election timeouts. Automatic restores end further apart, and a late one has to be done over.
+ */
 enum { BOOTSTRAP_GRACE_TIMEOUTS = 2, RESTORE_GRACE_TIMEOUTS = 10 };
 
 struct node_blank {
     bool may_bootstrap;
+    bool checks_restore; /* the answers below are about the operator's restore in this directory */
     bool awaits_repository;
     struct peer_history archived; /* the repository's answer */
     bool awaits_witness;
@@ -28,9 +31,8 @@ struct node_blank {
     char peer_url[PEER_URL_BYTES_MAX + 1];
     /* A listed member that waits to bootstrap from another list, and has not connected since. */
     const struct membership_member *dissenter;
-    uint64_t removed_id;
     struct error join_outcome;
-    struct error restore_status; /* unset without --restore-if-empty */
+    struct error restore_status; /* unset without --if-empty=restore */
 };
 
 /* ---- bootstrapping ---- */
@@ -65,16 +67,43 @@ static void on_majority_timer(void *owner)
 /* Members that start at about the same time should still form the cluster together. */
 static void majority_allow_soon(struct node *node)
 {
-    uint64_t timeouts = node_is_blank(node) ? BOOTSTRAP_GRACE_TIMEOUTS : RESTORE_GRACE_TIMEOUTS;
+    uint64_t timeouts =
+        node_restores_itself(node) ? RESTORE_GRACE_TIMEOUTS : BOOTSTRAP_GRACE_TIMEOUTS;
     uint64_t due_ms = io_now_ms(node->io) + timeouts * node->options.election_timeout_ms;
     if (!io_timer_set(node->io, &node->blank->majority_timer, due_ms))
         node_fail(node, EXIT_CODE_FAILURE, "cannot bootstrap", "no timer is available");
+}
+
+static bool has_restore_formed(const struct node_blank *b)
+{
+    return b->is_rejected || b->archived.id != 0 || b->witnessed.id != 0;
+}
+
+uint64_t node_restore_id(const struct node *node)
+{
+    const struct succession *s = node_succession(node);
+    bool has_formed = node->record.state != STATE_RESTORED;
+    if (has_formed && (s->reason != EPOCH_RESTORE || s->is_restored))
+        return 0;
+    int64_t revision = has_formed ? s->first_revision : machine_state(node->machine)->revision;
+    return checksum_u64(node->record.cluster_id, (uint64_t)revision);
+}
+
+static bool is_checking_restore(const struct node *node)
+{
+    return node->blank->checks_restore && !node_is_bootstrapped(node);
 }
 
 static void decide(void *owner)
 {
     struct node *node = owner;
     struct node_blank *b = node->blank;
+    if (b->checks_restore) {
+        if (!b->awaits_repository && !b->awaits_witness && !has_restore_formed(b) &&
+            !node->is_closing)
+            majority_allow_soon(node);
+        return;
+    }
     if (b->awaits_repository || b->awaits_witness || b->is_rejected || is_archived(node) ||
         is_witnessed(node) || node->is_draining || node->has_failed)
         return;
@@ -92,7 +121,7 @@ static void decide(void *owner)
 
 bool node_blank_awaits_repository(const struct node *node)
 {
-    return node->blank->awaits_repository && node_is_empty(node);
+    return node->blank->awaits_repository && (node_is_empty(node) || is_checking_restore(node));
 }
 
 bool node_blank_may_bootstrap(const struct node *node)
@@ -105,14 +134,15 @@ void node_blank_on_repository(struct node *node, struct peer_history current)
     node->blank->awaits_repository = false;
     node->blank->archived = current;
     node->blank->awaits_witness &= current.id == 0; /* --start-over can only name one history */
-    if (node->blank->may_bootstrap)
+    if (node->blank->may_bootstrap || node->blank->checks_restore)
         decide(node);
 }
 
 bool node_blank_awaits_witness(const struct node *node)
 {
     const struct node_blank *b = node->blank;
-    return b->awaits_witness && !b->awaits_repository && !b->is_rejected && node_is_blank(node);
+    return b->awaits_witness && !b->awaits_repository && !b->is_rejected &&
+           (node_is_blank(node) || is_checking_restore(node));
 }
 
 void node_blank_on_witness(struct node *node, struct peer_history registered)
@@ -150,7 +180,7 @@ bool node_blank_only_joins(const struct node *node)
 
 bool node_blank_was_added(const struct node *node)
 {
-    return node->identity.joined;
+    return record_has_joined(&node->record);
 }
 
 uint64_t node_blank_seeks_id_ms(const struct node *node)
@@ -161,15 +191,16 @@ uint64_t node_blank_seeks_id_ms(const struct node *node)
     if (b->is_rejected)
         return 0;
     /* An added member that nobody dials may have been removed again. */
-    if (node->identity.joined)
+    if (record_has_joined(&node->record))
         return b->is_accepted ? UINT64_MAX
                               : b->listening_ms + 2ull * node->options.election_timeout_ms;
     if (is_archived(node) || is_witnessed(node) || node->options.only_joins)
         return 0;
     /* The list may have grown since the others formed their cluster. They then neither dial this
      * node nor recognise the cluster ID that the longer list implies. */
-    return node->options.auto_join ? b->listening_ms + 2ull * node->options.election_timeout_ms
-                                   : UINT64_MAX;
+    return node->options.lifecycle.if_empty >= IF_EMPTY_JOIN
+               ? b->listening_ms + 2ull * node->options.election_timeout_ms
+               : UINT64_MAX;
 }
 
 const char *node_blank_peer_url(const struct node *node)
@@ -191,12 +222,7 @@ bool node_blank_may_restore(const struct node *node)
 
 uint64_t node_blank_removed_id(const struct node *node)
 {
-    return node_is_empty(node) ? node->blank->removed_id : 0;
-}
-
-void node_blank_set_removed_id(struct node *node, uint64_t id)
-{
-    node->blank->removed_id = id;
+    return node_is_empty(node) ? node->record.former.removed_id : 0;
 }
 
 void node_blank_on_restore_status(struct node *node, const char *status)
@@ -225,9 +251,24 @@ static void rejection_describe(const struct node *node, struct error *ret_text)
         error_append(ret_text, "Waiting to rejoin under a new ID: %.400s", b->join_outcome.message);
     else
         error_append(ret_text, "Waiting for the leader to replace it");
-    if (b->reported.id != 0 && !node->identity.joined)
+    if (b->reported.id != 0 && !record_has_joined(&node->record))
         error_append(ret_text, ". To give up that cluster's data instead, start with %s",
                      start_over_format(b->reported.id, b->reported.timeline).text);
+}
+
+bool node_restore_describe(const struct node *node, struct error *ret_text)
+{
+    const struct node_blank *b = node->blank;
+    if (!is_checking_restore(node) ||
+        !(has_restore_formed(b) || b->awaits_repository || b->awaits_witness))
+        return false;
+    error_set(ret_text,
+              "%s, so this one needs all of its initial members. If no other cluster runs on that "
+              "state, restart with --bootstrap-with-majority",
+              has_restore_formed(b) ? "a cluster has already been restored from the same state"
+                                    : "the backup repository or the witness has not said whether a "
+                                      "cluster was already restored from the same state");
+    return true;
 }
 
 bool node_blank_describe(const struct node *node, struct error *ret_text)
@@ -235,11 +276,11 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
     const struct node_blank *b = node->blank;
     if (b->is_rejected)
         rejection_describe(node, ret_text);
-    else if (node->identity.joined)
+    else if (record_has_joined(&node->record))
         error_set(ret_text, "the cluster has added this member, but its leader has not yet "
                             "confirmed this data directory; check that it can dial the peer URL. "
                             "If `member list` no longer shows this member, as can happen after a "
-                            "restore, restart it with --auto-join");
+                            "restore, restart it with --if-empty=join");
     else if (node->options.only_joins)
         error_set(ret_text, "not a member of the cluster yet: %.600s",
                   b->join_outcome.message[0] != '\0' ? b->join_outcome.message : "asking to join");
@@ -254,7 +295,7 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
         error_set(ret_text,
                   "the data directory is blank, but the backup repository holds history %016" PRIx64
                   " (timeline %" PRIu32 ") of this cluster. If other members still have their "
-                  "data, start them. Otherwise start each member with --restore-if-empty, run "
+                  "data, start them. Otherwise start each member with --if-empty=restore, run "
                   "`holdfastctl restore` for each or, to give up that data, start each with %s",
                   b->archived.id, b->archived.timeline,
                   start_over_format(b->archived.id, b->archived.timeline).text);
@@ -282,7 +323,7 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
 void node_blank_append_restore_status(const struct node *node, struct error *text)
 {
     if (node_is_blank(node) && is_restoring(node))
-        error_append(text, ". --restore-if-empty: %s", node->blank->restore_status.message);
+        error_append(text, ". --if-empty=restore: %s", node->blank->restore_status.message);
 }
 
 /* ---- module hooks ---- */
@@ -291,14 +332,17 @@ static void blank_on_peers_open(struct node *node)
 {
     struct node_blank *b = node->blank;
     b->listening_ms = io_now_ms(node->io);
-    if ((node->options.bootstraps_with_majority && node_is_blank(node)) ||
-        (node->options.may_restore && node_is_unused_restore(node)))
+    bool is_restored = node->record.state == STATE_RESTORED;
+    if ((node->options.bootstraps_with_majority && (is_restored || node_is_blank(node))) ||
+        (is_restored && node_restores_itself(node)))
         majority_allow_soon(node);
+    else
+        b->checks_restore = is_restored;
     b->may_bootstrap = node_bootstrap(node)->is_held && !node->options.only_joins;
-    b->awaits_repository =
-        b->may_bootstrap ? node->options.has_repository : node->options.may_restore;
-    b->awaits_witness = b->may_bootstrap && node->options.has_witness;
-    if (b->may_bootstrap)
+    bool asks = b->may_bootstrap || b->checks_restore;
+    b->awaits_repository = asks ? node->options.has_repository : node->options.may_restore;
+    b->awaits_witness = asks && node->options.has_witness;
+    if (asks)
         decide(node);
 }
 
@@ -307,7 +351,7 @@ static void blank_on_hello(struct node *node, const struct peer_hello *hello)
     node->blank->is_accepted = true;
     if (node->blank->dissenter && node->blank->dissenter->id == hello->member_id)
         node->blank->dissenter = NULL;
-    if (node->identity.joined && hello->has_leader)
+    if (record_has_joined(&node->record) && hello->has_leader)
         node->blank->is_rejected = false;
 }
 
@@ -315,8 +359,14 @@ static void blank_on_hello(struct node *node, const struct peer_hello *hello)
 static void blank_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
 {
     (void)member;
-    if (why != PEER_REJECTION_TEMPORARY && why != PEER_REJECTION_BLANK && node_is_blank(node))
+    if (why == PEER_REJECTION_TEMPORARY || why == PEER_REJECTION_BLANK)
+        return;
+    if (node_is_blank(node)) {
         node_blank_on_rejected(node, NULL);
+    } else if (is_checking_restore(node)) {
+        node->blank->is_rejected = true;
+        io_timer_cancel(node->io, &node->blank->majority_timer);
+    }
 }
 
 /* Returns the sender's entry in --initial-cluster, or NULL. */

@@ -9,13 +9,16 @@
  * It then waits for all initial members, because two that were wiped must not form an empty cluster
  * while the third is away. An empty repository does not rule that out, since the cluster may have
  * run before it could archive there. A majority is enough with --bootstrap-with-majority, or after
- * --restore-if-empty has restored their disks.
+ * --if-empty=restore has restored their disks.
+ *
+ * A member that the operator has restored asks the same sources whether this restore has formed
+ * before. A majority is enough unless one of them says so.
  *
  * If a peer or a repository has a history that --start-over does not name, the member never
  * bootstraps. It keeps running, tells the members that dial it that it is blank, so that their
  * leader replaces it (replace.h), and seeks the ID under which it may join. The daemon asks for
- * that ID, and restarts the node with it (server/daemon/join.h). With --auto-join, it also seeks
- * one while it waits to bootstrap, since the other initial members may already be a cluster.
+ * that ID, and restarts the node with it (server/daemon/join.h). With --if-empty=join, it also
+ * seeks one while it waits to bootstrap, since the other initial members may already be a cluster.
  *
  * Lifetime: returned strings are valid until the next event.
  * Thread:   the event loop. */
@@ -64,9 +67,8 @@ bool node_blank_may_restore(const struct node *node);
 /* The member whose removal made this node set its data aside. 0 if none, or if it has data again.
  */
 uint64_t node_blank_removed_id(const struct node *node);
-void node_blank_set_removed_id(struct node *node, uint64_t id);
 
-/* Records what --restore-if-empty is doing. Copied. */
+/* Records what --if-empty=restore is doing. Copied. */
 void node_blank_on_restore_status(struct node *node, const char *status);
 
 /* Appends that status, if any. It may quote the repository's errors, so it is only for the log. */
@@ -75,6 +77,12 @@ void node_blank_append_restore_status(const struct node *node, struct error *tex
 /* Says what a blank member is waiting for, and what would help. Returns false if that is only the
  * other initial members. */
 bool node_blank_describe(const struct node *node, struct error *ret_text);
+
+/* Identifies the state that the node's epoch was restored from. Returns 0 if it was not. */
+uint64_t node_restore_id(const struct node *node);
+
+/* Says why a restored majority may not form its cluster. Returns false if it may. */
+bool node_restore_describe(const struct node *node, struct error *ret_text);
 
 extern const struct node_module node_blank_module;
 

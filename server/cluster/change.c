@@ -75,7 +75,7 @@ static bool is_active(void *owner, uint64_t id)
 {
     struct node *node = owner;
     struct raft_member_progress progress;
-    if (id == node->identity.member_id)
+    if (id == node->record.member_id)
         return true;
     if (id == node->membership.witness.id)
         return node_witness_check(node, node->change->requested_ms);
@@ -106,7 +106,7 @@ static bool removes_whole_half(const struct node *node, const struct membership 
     return half != NULL;
 }
 
-/* Returns how far --restore-if-empty could restore, which uses the repository that goes furthest.
+/* Returns how far --if-empty=restore could restore, which uses the repository that goes furthest.
  */
 static uint64_t restorable_index(const struct node *node)
 {
@@ -295,7 +295,7 @@ static uint64_t successor_in(const struct node *node, const struct membership *n
  * has rejected the change for this reason. */
 static bool hand_over(struct node *node, const struct membership *next)
 {
-    const struct membership_member *own = membership_by_id(next, node->identity.member_id);
+    const struct membership_member *own = membership_by_id(next, node->record.member_id);
     if ((own && (own->roles & RAFT_VOTER)) || node->change->handover_term == node->status.term)
         return false;
     struct raft_event event = { .type = RAFT_EV_TRANSFER, .transfer.to = successor_in(node, next) };

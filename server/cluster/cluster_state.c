@@ -19,7 +19,7 @@ static void progress_to_pb(const struct node *node, Holdfastpb__MemberState *pb)
 {
     struct raft_member_progress progress = { 0 };
     uint64_t last = raft_last_pos(node->raft).index;
-    bool is_self = pb->id == node->identity.member_id;
+    bool is_self = pb->id == node->record.member_id;
     bool is_known = raft_member_progress(node->raft, pb->id, &progress);
     pb->is_up = is_self || (is_known && progress.active && peer_net_is_up(node->peers, pb->id));
     pb->entries_behind = is_self || progress.match >= last ? 0 : last - progress.match;

@@ -1,7 +1,5 @@
 #include "server/cluster/conflict.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,13 +13,10 @@
 #include "server/members/history_conflict.h"
 #include "server/node/peers.h"
 #include "server/node/replica/state.h"
+#include "server/node/replica/transition.h"
 #include "server/node/witness.h"
-#include "storage/disk/whole_file.h"
 
-static const char file_name[] = "yielded";
-static const char temp_name[] = "yielded.new";
-
-enum { POLL_TTL_MS = 5000 }; /* several rounds of --restore-if-empty */
+enum { POLL_TTL_MS = 5000 }; /* several rounds of --if-empty=restore */
 
 struct node_conflict {
     /* Until when each member counts as blank, by its position in the membership. */
@@ -46,18 +41,6 @@ const char *node_conflict_refusal(struct node *node, struct peer_history theirs)
     return node->conflict->refusal.message;
 }
 
-bool node_directory_has_yielded(struct io *io, const char *data_dir,
-                                char ret_url[PEER_URL_BYTES_MAX + 1])
-{
-    int fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
-    if (fd < 0)
-        return false;
-    int64_t size = whole_file_load(io, fd, file_name, ret_url, PEER_URL_BYTES_MAX);
-    io->ops->file_close(io, fd);
-    ret_url[size > 0 ? size : 0] = '\0';
-    return size >= 0;
-}
-
 /* Entries that are committed but not applied might include the new epoch's timeline record. */
 static bool is_provisional(const struct node *node)
 {
@@ -75,28 +58,26 @@ static uint64_t restored_index(const struct node *node)
     return node_is_unused_restore(node) ? machine_state(node->machine)->applied.index : 0;
 }
 
-/* The write blocks the loop, which must not serve another request anyway. */
-static void yield_record(struct node *node, const char *peer_url)
+static void yield_to(struct node *node, const char *peer_url, const char *what, const char *why)
 {
-    int err =
-        whole_file_replace(node->io, node->dir_fd, file_name, temp_name, slice_of_text(peer_url));
-    if (err != 0)
-        LOG_WARNF("cannot write the file \"yielded\"", log_text("why", strerror(-err)));
+    struct lifecycle_event event = { .kind = EVENT_YIELDED, .former.exists = true };
+    struct error text;
+    former_cluster_add(&event.former, peer_url);
+    error_set(&text, "%s: %s", what, why);
+    node_leave(node, &event, EXIT_CODE_FOREIGN_DATA, text.message);
 }
 
 static void yield(struct node *node, const struct peer_hello *hello)
 {
-    if (node->has_failed)
-        return;
-    yield_record(node, hello->peer_url_count > 0 ? hello->peer_urls[0] : "");
+    const char *url = hello->peer_url_count > 0 ? hello->peer_urls[0] : "";
     if (is_provisional(node)) {
-        node_fail(node, EXIT_CODE_BLANK_DISK, "this member gives up its restored data",
-                  "another member has the original data, or has restored a later state");
+        yield_to(node, url, "this member gives up its restored data",
+                 "another member has the original data, or has restored a later state");
         return;
     }
     if (!histories_differ(hello->history.id, node_history(node).id)) {
-        node_fail(node, EXIT_CODE_BLANK_DISK, "this member yields to its restored cluster",
-                  "its data directory is from before the restore");
+        yield_to(node, url, "this member yields to its restored cluster",
+                 "its data directory is from before the restore");
         return;
     }
     struct error why;
@@ -107,8 +88,7 @@ static void yield(struct node *node, const struct peer_hello *hello)
               ")",
               node_history(node).id, hello->member_id, hello->history.id,
               machine_state(node->machine)->revision);
-    node_fail(node, EXIT_CODE_BLANK_DISK, "this member yields to its original cluster",
-              why.message);
+    yield_to(node, url, "this member yields to its original cluster", why.message);
 }
 
 /* Another leader may have committed such an entry, and acknowledged it. */
@@ -161,9 +141,8 @@ void node_conflict_on_blank_member(struct node *node, const struct membership_me
     }
     if (left > voters / 2 || node->status.leader != 0)
         return;
-    yield_record(node, "");
-    node_fail(node, EXIT_CODE_BLANK_DISK, "this member gives up its restored data",
-              "too many of the restored members have lost their disks again");
+    yield_to(node, member->peer.urls[0], "this member gives up its restored data",
+             "too many of the restored members have lost their disks again");
 }
 
 const struct node_dial *node_last_dial(const struct node *node)
@@ -173,7 +152,7 @@ const struct node_dial *node_last_dial(const struct node *node)
 
 static void dial_record(struct node *node, const struct peer_hello *hello)
 {
-    struct slice own = slice_of(node->identity.incarnation, INCARNATION_BYTES);
+    struct slice own = slice_of(node->record.incarnation, INCARNATION_BYTES);
     if (!hello->has_leader)
         return;
     if (node_blank_may_restore(node) && !node_blank_was_added(node))
@@ -195,7 +174,7 @@ static void dial_record(struct node *node, const struct peer_hello *hello)
 static bool is_for_a_successor(const struct node *node, const struct peer_hello *hello)
 {
     uint64_t id = hello->to_member_id;
-    return id != node->identity.member_id && !membership_is_removed(&node->membership, id) &&
+    return id != node->record.member_id && !membership_is_removed(&node->membership, id) &&
            !membership_by_id(node->options.initial, id);
 }
 
@@ -205,9 +184,9 @@ static enum history_conflict conflict_of(const struct node *node, const struct p
     struct history_conflict_self self = {
         .origin = record->origin,
         .start_over = node->options.start_over,
-        .is_addressee = hello->to_member_id == node->identity.member_id,
+        .is_addressee = hello->to_member_id == node->record.member_id,
         .is_replaced = is_for_a_successor(node, hello),
-        .incarnation = slice_of(node->identity.incarnation, INCARNATION_BYTES),
+        .incarnation = slice_of(node->record.incarnation, INCARNATION_BYTES),
         .epoch = epoch_of(node->status.term),
         .timeline = node_history(node).timeline,
         .follows_restores = node->options.may_restore && node->status.leader == 0,
@@ -215,11 +194,29 @@ static enum history_conflict conflict_of(const struct node *node, const struct p
         .restored_epoch = epoch_of(node_succession(node)->fork.term),
         .restored_index = restored_index(node),
         .is_formed = record->formed,
-        .was_converted = node->identity.was_converted,
+        .was_converted = node->record.origin == ORIGIN_ETCD,
         .began_empty = epoch_of(node->status.term) == 0 && !node->new_cluster_due,
     };
     self.origin.history = node_history(node).id;
     return history_conflict_of(&self, hello);
+}
+
+/* A majority of the restored members may form the cluster. Only they have compared their states, so
+ * one that comes later gives up its own, and gets a snapshot. */
+static const char *late_restore_check(struct node *node, const struct peer_hello *hello)
+{
+    const struct bootstrap *own = node_bootstrap(node);
+    bool has_peer_formed = hello->initial_cluster_hash.size == 0;
+    if (hello->epoch == 0 || own->wanted.formed == has_peer_formed)
+        return NULL;
+    if (own->wanted.formed ? bootstrap_incarnation(own, hello->member_id).size > 0
+                           : node->record.state != STATE_RESTORED || hello->to_incarnation.size > 0)
+        return NULL;
+    if (has_peer_formed && hello->has_leader)
+        yield_to(node, hello->peer_url_count > 0 ? hello->peer_urls[0] : "",
+                 "this member gives up its restored data",
+                 "the others have formed the cluster without it, and will send it their state");
+    return "the cluster has formed without this restored data directory";
 }
 
 static const char *conflict_check_hello(struct node *node, const struct peer_hello *hello,
@@ -228,7 +225,8 @@ static const char *conflict_check_hello(struct node *node, const struct peer_hel
     dial_record(node, hello);
     switch (conflict_of(node, hello)) {
     case HISTORY_CONFLICT_NONE:
-        return NULL;
+        *ret_why = PEER_REJECTION_TEMPORARY;
+        return late_restore_check(node, hello);
     case HISTORY_CONFLICT_BLANK:
         node_blank_on_rejected(node, hello);
         *ret_why = PEER_REJECTION_BLANK;
@@ -284,8 +282,8 @@ static void conflict_on_raft_refused(struct node *node, const struct raft_msg *m
               "disk has lost synced writes. It can only rejoin under a new ID",
               msg->heartbeat.commit, msg->from, msg->term, raft_last_pos(node->raft).index,
               raft_last_pos(node->raft).term);
-    yield_record(node, node->conflict->peer_url);
-    node_fail(node, EXIT_CODE_BLANK_DISK, "this member has lost acknowledged entries", why.message);
+    yield_to(node, node->conflict->peer_url, "this member has lost acknowledged entries",
+             why.message);
 }
 
 static void fill_hello(void *owner, struct peer_hello *hello)
@@ -295,12 +293,13 @@ static void fill_hello(void *owner, struct peer_hello *hello)
     hello->began_ms = node_bootstrap(node)->wanted.origin.began_ms;
     hello->has_leader = node->status.leader != 0;
     hello->token_hash = node->options.token_hash;
+    hello->generation = node->record.generation;
     hello->may_be_copy = node_move_is_unreached(node);
     hello->restored_index = restored_index(node);
-    if (membership_by_id(&node->membership, node->identity.member_id))
+    if (membership_by_id(&node->membership, node->record.member_id))
         hello->member_before = node->membership.config_index + 1;
     hello->to_incarnation = bootstrap_incarnation(node_bootstrap(node), hello->to_member_id);
-    hello->was_converted = node->identity.was_converted;
+    hello->was_converted = node->record.origin == ORIGIN_ETCD;
     hello->to_converted = membership_awaits_conversion(&node->membership, hello->to_member_id);
 }
 
@@ -309,21 +308,6 @@ static void conflict_configure_peers(struct node *node, struct peer_options *opt
     (void)node;
     options->handlers.fill_hello = fill_hello;
     options->handlers.on_misaddressed = on_misaddressed;
-}
-
-static enum exit_code conflict_check_directory(struct node *node, struct error *error)
-{
-    uint8_t byte;
-    int64_t got = whole_file_load(node->io, node->dir_fd, file_name, &byte, sizeof byte);
-    if (got == -ENOENT)
-        return EXIT_CODE_OK;
-    return node_error_set(
-        error, got < 0 ? EXIT_CODE_IO : EXIT_CODE_BLANK_DISK, "cannot use the data directory",
-        node->options.data_dir,
-        got < 0 ? strerror((int)-got)
-                : "it has yielded to a cluster with the same ID; move its contents elsewhere "
-                  "and start the member again. To read its data, delete the file \"yielded\" and "
-                  "listen on other URLs");
 }
 
 static bool conflict_open(struct node *node)
@@ -339,7 +323,6 @@ static void conflict_done(struct node *node)
 
 const struct node_module node_conflict_module = {
     .open = conflict_open,
-    .before_recovery = conflict_check_directory,
     .configure_peers = conflict_configure_peers,
     .check_hello = conflict_check_hello,
     .on_hello = conflict_on_hello,

@@ -4,9 +4,7 @@
  * A member also yields if its leader proves that it has lost acknowledged entries
  * (raft_proves_lost_log), as after a virtual machine was reverted to a snapshot.
  *
- * A member that yields writes the file "yielded", which prevents any later start from its data
- * directory, and fails with EXIT_CODE_BLANK_DISK. Its owner should then set the directory aside,
- * and start again.
+ * Its directory is then set aside, and cannot be used again (EVENT_YIELDED).
  *
  * Thread: the event loop. */
 #ifndef SERVER_CLUSTER_CONFLICT_H
@@ -18,11 +16,6 @@
 /* Checks the history in a standby's or joining node's request. Returns NULL, or the reason for
  * refusing the request, which is valid until the next call or Hello. */
 const char *node_conflict_refusal(struct node *node, struct peer_history theirs);
-
-/* Whether the file "yielded" exists. It has the peer URL of the member that this one yielded to, or
- * "". Blocks. */
-bool node_directory_has_yielded(struct io *io, const char *data_dir,
-                                char ret_url[PEER_URL_BYTES_MAX + 1]);
 
 /* What a member that has a leader said in its Hello, whether or not that was accepted. */
 struct node_dial {

@@ -51,7 +51,7 @@ static void level_on_hello(struct node *node, const struct peer_hello *hello)
 uint32_t node_level_supported_by(const struct node *node, uint64_t member)
 {
     const struct node_level *l = node->level;
-    if (member == node->identity.member_id)
+    if (member == node->record.member_id)
         return machine_level_max();
     for (uint32_t i = 0; i < l->seen_count; i++) {
         if (l->seen[i].member == member)
@@ -78,7 +78,7 @@ static bool all_are_up(const struct node *node)
 {
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
         uint64_t id = node->membership.members[i].id;
-        if (id != node->identity.member_id && !peer_net_is_up(node->peers, id))
+        if (id != node->record.member_id && !peer_net_is_up(node->peers, id))
             return false;
     }
     return true;

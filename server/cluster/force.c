@@ -1,6 +1,6 @@
 /* From startup, Raft treats this node as the only member, regardless of the configurations in the
  * log. It therefore wins the election and commits its whole log. It then records the result in two
- * places: a configuration entry that removes the other members, and the file `forced`, which makes
+ * places: a configuration entry that removes the other members, and the node record, which makes
  * later starts ignore the flag, until one has been made without it. After a crash before that
  * point, the flag is still set and the next start repeats the procedure.
  *
@@ -18,7 +18,6 @@
  * (server/keyspace/auth.h). That is the only step that the leader of a restored cluster takes. */
 #include "server/cluster/force.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -34,101 +33,44 @@
 #include "server/node/replica/propose.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
-#include "storage/disk/role.h"
-#include "storage/disk/whole_file.h"
+#include "server/node/replica/transition.h"
 
 enum { PROBE_TIMEOUT_MS = 1000 };
-
-/* The contents of the file. A promotion does not use up --force-new-cluster. */
-enum { BY_FLAG = '1', BY_PROMOTION = 'p' };
-
-static const char file_name[] = "forced";
-static const char temp_name[] = "forced.new";
 
 struct node_force {
     struct node *node;
     uint64_t bumped_term; /* last term in which we proposed to raise the revisions */
     bool is_proposed;
     uint64_t config_index; /* of the membership before our proposal */
-    struct io_job job;
-    int err;
+    struct record_update save;
 };
 
 /* ---- startup ---- */
 
-/* Marks the data for recovery to discard. The request is cleared from the role file before this
- * node can acknowledge anything. */
-static enum exit_code mark_unverified_data(struct node *node, struct error *error)
-{
-    const struct repair_marker marker = { .state = REPAIR_QUARANTINE,
-                                          .cause = REPAIR_CAUSE_UNVERIFIED };
-    struct role role = role_load_at(node->io, node->dir_fd);
-    if (role.kind != ROLE_INITIAL_MEMBER)
-        return node_error_set(error, EXIT_CODE_IO, "cannot read the file \"role\" in",
-                              node->options.data_dir, "restart this node");
-    if (!role.discards)
-        return EXIT_CODE_OK;
-    role.discards = false;
-    enum repair_marker_err marked = repair_marker_save(node->io, node->dir_fd, &marker);
-    int err = marked == REPAIR_MARKER_OK ? role_save_at(node->io, node->dir_fd, &role) : 0;
-    if (marked == REPAIR_MARKER_OK && err == 0)
-        return EXIT_CODE_OK;
-    bool is_full = marked == REPAIR_MARKER_E_NOSPACE || err == -ENOSPC;
-    return node_error_set(error, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                          "cannot set aside the data in", node->options.data_dir,
-                          err != 0 ? strerror(-err) : repair_marker_strerror(marked));
-}
-
-/* A blank or restored directory has no lost quorum to recover from, so the flag was left in the
- * service file. It must not take effect at a later start either. */
-static enum exit_code flag_use_up(struct node *node, struct error *error)
-{
-    const uint8_t byte = BY_FLAG;
-    LOG_WARNF("ignoring --force-new-cluster: this data directory is blank or has just been "
-              "restored. Remove the flag. To run a restored member alone, restore again with only "
-              "that member in --initial-cluster");
-    int err = whole_file_replace(node->io, node->dir_fd, file_name, temp_name,
-                                 slice_of(&byte, sizeof byte));
-    if (err == 0)
-        return EXIT_CODE_OK;
-    return node_error_set(error, err == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                          "cannot use the data directory", node->options.data_dir, strerror(-err));
-}
-
-/* The flag is not left in the service file, so its next use is deliberate. A standby may likewise
- * be promoted again. */
-static enum exit_code flag_rearm(struct node *node, struct error *error)
-{
-    int err = node->io->ops->file_remove(node->io, node->dir_fd, file_name);
-    if (err == 0)
-        err = node->io->ops->dir_sync(node->io, node->dir_fd);
-    if (err == 0 || err == -ENOENT)
-        return EXIT_CODE_OK;
-    return node_error_set(error, err == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                          "cannot remove the file \"forced\" in", node->options.data_dir,
-                          strerror(-err));
-}
-
 /* Decides whether to force a new cluster, at most once in consecutive starts with the flag. Runs
- * before Raft is opened. */
+ * before Raft is opened.
+ *
+ * A blank or restored directory has no lost quorum to recover from, so the flag was left in the
+ * service file. It must not take effect at a later start either. */
 static enum exit_code force_begin(struct node *node, struct error *error)
 {
-    uint8_t byte = BY_FLAG;
-    if (!start_forces_new_cluster(&node->options.start))
-        return flag_rearm(node, error);
-    enum start_kind kind = node->options.start.kind;
-    if (!node->identity.formed && (kind == START_MEMBER || kind == START_JOIN))
-        return flag_use_up(node, error);
-    int64_t got = whole_file_load(node->io, node->dir_fd, file_name, &byte, sizeof byte);
-    if (got < 0 && got != -ENOENT)
-        return node_error_set(error, EXIT_CODE_IO, "cannot use the data directory",
-                              node->options.data_dir, strerror((int)-got));
-    node->new_cluster_due = got == -ENOENT || (byte == BY_PROMOTION && kind != START_PROMOTED);
-    if (!node->new_cluster_due && kind != START_PROMOTED)
+    struct node_record *r = &node->record;
+    bool had_used = r->has_used_force;
+    if (!start_forces_new_cluster(&node->options.start)) {
+        r->has_used_force = false;
+    } else if (record_is_blank(r) || r->state == STATE_RESTORED) {
+        LOG_WARNF(
+            "ignoring --force-new-cluster: this data directory is blank or has just been "
+            "restored. Remove the flag. To run a restored member alone, restore again with only "
+            "that member in --initial-cluster");
+        r->has_used_force = true;
+    } else if (had_used) {
         LOG_WARNF("ignoring --force-new-cluster: it was already applied to this data directory. "
-                  "Remove the flag. To apply it again, first start once without it, or delete the "
-                  "file \"forced\"");
-    return node_promoted_group(node) ? mark_unverified_data(node, error) : EXIT_CODE_OK;
+                  "Remove the flag. To apply it again, first start once without it");
+    } else {
+        node->new_cluster_due = true;
+    }
+    return r->has_used_force == had_used ? EXIT_CODE_OK : node_record_save(node, error);
 }
 
 /* The users and roles are not enforced until the archive has brought them up to date. */
@@ -153,7 +95,7 @@ static bool is_reachable(const struct node *node, const char *url)
     query.peer_urls[query.peer_url_count++] = url;
     return peer_join_request(url, node->options.peer_filter, &query, PROBE_TIMEOUT_MS, &response,
                              &error) &&
-           (response.cluster_id == node->identity.cluster_id || response.cluster_id == 0);
+           (response.cluster_id == node->record.cluster_id || response.cluster_id == 0);
 }
 
 /* Refuses to start while another member is reachable. Blocks; called before the event loop runs. */
@@ -163,8 +105,7 @@ static enum exit_code force_check(struct node *node, struct error *error)
     bool must_probe = node->new_cluster_due && node->options.start.kind != START_PROMOTED;
     for (uint32_t i = 0; must_probe && i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
-        for (uint32_t k = 0; member->id != node->identity.member_id && k < member->peer.count;
-             k++) {
+        for (uint32_t k = 0; member->id != node->record.member_id && k < member->peer.count; k++) {
             if (!is_reachable(node, member->peer.urls[k]))
                 continue;
             error_set(error,
@@ -237,13 +178,13 @@ bool node_force_withdraw(struct node *node)
 static enum membership_err self_add(const struct node *node, struct membership *next)
 {
     struct membership_member self = {
-        .id = node->identity.member_id,
+        .id = node->record.member_id,
         .name = node->options.name,
         .zone = "",
         .roles = RAFT_VOTER,
         .has_incarnation = true,
     };
-    memcpy(self.incarnation, node->identity.incarnation, sizeof self.incarnation);
+    memcpy(self.incarnation, node->record.incarnation, sizeof self.incarnation);
     for (; self.peer.count < node->options.peer_url_count && self.peer.count < MEMBERSHIP_URLS_MAX;)
         self.peer.urls[self.peer.count] = node->options.peer_urls[self.peer.count],
         self.peer.count++;
@@ -260,16 +201,16 @@ static bool sole_member_of(const struct node *node, struct membership *next)
         member.auto_promote = AUTO_PROMOTE_NO;
         member.replaces = 0;
         member.is_self_joined = false;
-        if (member.id == node->identity.member_id)
+        if (member.id == node->record.member_id)
             err = membership_put(next, &member);
         else
             membership_remove(next, member.id);
     }
-    bool is_listed = membership_by_id(m, node->identity.member_id) != NULL;
+    bool is_listed = membership_by_id(m, node->record.member_id) != NULL;
     if (err == MEMBERSHIP_OK && !is_listed)
         err = self_add(node, next);
-    next->begins_cluster = !is_listed && !membership_is_removed(m, node->identity.member_id);
-    membership_forget_removed(next, node->identity.member_id);
+    next->begins_cluster = !is_listed && !membership_is_removed(m, node->record.member_id);
+    membership_forget_removed(next, node->record.member_id);
     membership_inherit_witness(next, m);
     return err == MEMBERSHIP_OK && next->member_count == 1;
 }
@@ -282,8 +223,8 @@ static bool initial_members_of(const struct node *node, struct membership *next)
         membership_remove(next, next->members[0].id);
     for (uint32_t i = 0; err == MEMBERSHIP_OK && i < initial_members->member_count; i++) {
         struct membership_member member = initial_members->members[i];
-        member.has_incarnation = member.id == node->identity.member_id;
-        memcpy(member.incarnation, node->identity.incarnation, sizeof member.incarnation);
+        member.has_incarnation = member.id == node->record.member_id;
+        memcpy(member.incarnation, node->record.incarnation, sizeof member.incarnation);
         node_join_set_incarnation(node, &member);
         err = membership_put(next, &member);
     }
@@ -328,32 +269,30 @@ static void propose(struct node *node)
     membership_done(&next);
 }
 
-static void save_run(struct io_job *job)
+/* A promotion does not use up --force-new-cluster. The archive may have moved the member to a copy
+ * of this directory, but the operator has chosen this one. */
+static void save_edit(struct record_update *update, struct node_record *next)
 {
-    struct node_force *f = LIST_ENTRY(job, struct node_force, job);
-    const struct role role = { .kind = ROLE_MEMBER };
-    const uint8_t byte = node_promoted_group(f->node) ? BY_PROMOTION : BY_FLAG;
-    f->err = role_save_at(f->node->io, f->node->dir_fd, &role);
-    if (f->err == 0)
-        f->err = whole_file_replace(f->node->io, f->node->dir_fd, file_name, temp_name,
-                                    slice_of(&byte, sizeof byte));
+    const struct node *node = LIST_ENTRY(update, struct node_force, save)->node;
+    const struct membership_member *own = membership_by_id(&node->membership, next->member_id);
+    next->has_used_force = !node_promoted_group(node);
+    next->generation = own ? own->generation : 0;
 }
 
-static void save_done(struct io_job *job)
+static void save_done(struct record_update *update, int err)
 {
-    struct node_force *f = LIST_ENTRY(job, struct node_force, job);
-    work_end(&f->node->work, WORK_JOB);
-    if (f->err < 0)
-        LOG_WARNF("cannot write the file \"forced\"; remove --force-new-cluster before restarting, "
+    (void)update;
+    if (err != 0)
+        LOG_WARNF("cannot record the new cluster; remove --force-new-cluster before restarting, "
                   "or the other members will be removed again",
-                  log_text("why", strerror(-f->err)));
+                  log_text("why", record_strerror(err)));
 }
 
 /* A promoted standby's member ID is new, so only the new configuration contains it. */
 static bool is_recorded(const struct node *node)
 {
     if (node_promoted_group(node))
-        return membership_by_id(&node->membership, node->identity.member_id) != NULL;
+        return membership_by_id(&node->membership, node->record.member_id) != NULL;
     return node->force->is_proposed && node->membership.config_index > node->force->config_index;
 }
 
@@ -378,7 +317,9 @@ static void force_on_turn(struct node *node)
     else
         LOG_WARNF("this standby is now a member of a new cluster",
                   log_number("members", node->membership.member_count));
-    node_job_begin(node, &f->job, save_run, save_done);
+    static const struct lifecycle_event forced = { .kind = EVENT_FORCED };
+    f->save = (struct record_update){ .event = &forced, .edit = save_edit, .done = save_done };
+    node_record_update(node, &f->save);
 }
 
 /* Holds client writes until the new cluster is recorded. */

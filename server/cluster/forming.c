@@ -1,5 +1,6 @@
 #include "server/cluster/forming.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -9,7 +10,7 @@
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
-#include "storage/disk/layout.h"
+#include "server/node/replica/transition.h"
 
 enum { FIRST_ELECTION_MS = 20 };
 
@@ -17,35 +18,28 @@ struct node_forming {
     struct node *node;
     struct bootstrap bootstrap;
     struct bootstrap_effects at_start; /* executed once the links are open */
-    struct io_job job;                 /* saves the identity */
-    struct identity saving;            /* the copy that the job writes */
-    enum identity_err err;
+    struct record_update save;
+    struct slice saving;   /* owned by `bootstrap`, until the save is reported to it */
     uint64_t formed_index; /* of the record that `formed` last handled */
 };
 
 static void run_effects(struct node *node, const struct bootstrap_effects *effects);
 
-static void save_run(struct io_job *job)
+static void save_edit(struct record_update *update, struct node_record *next)
 {
-    struct node *node = LIST_ENTRY(job, struct node_forming, job)->node;
-    node->forming->err = identity_save(node->io, node->dir_fd, &node->forming->saving);
-    if (node->forming->err == IDENTITY_OK && !identity_is_unused(&node->forming->saving))
-        IGNORE(layout_mark_log(node->store_parent) != 0, "the next start retries, and reports it");
+    struct slice bytes = LIST_ENTRY(update, struct node_forming, save)->saving;
+    slice_copy(next->bootstrap, bytes);
+    next->bootstrap_bytes = bytes.size;
 }
 
-static void save_done(struct io_job *job)
+static void save_done(struct record_update *update, int err)
 {
-    struct node *node = LIST_ENTRY(job, struct node_forming, job)->node;
-    work_end(&node->work, WORK_JOB);
-    if (node->forming->err != IDENTITY_OK) {
-        node_fail(node,
-                  node->forming->err == IDENTITY_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                  "cannot write the identity file", identity_strerror(node->forming->err));
+    struct node *node = LIST_ENTRY(update, struct node_forming, save)->node;
+    if (err != 0 && err != -ECANCELED)
+        node_fail(node, err == -ENOSPC || err == -EDQUOT ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                  "cannot write the identity file", record_strerror(err));
+    if (err != 0 || node->is_closing || node->has_failed)
         return;
-    }
-    if (node->is_closing)
-        return;
-    node->identity = node->forming->saving;
     struct bootstrap_effects effects;
     bootstrap_on_saved(&node->forming->bootstrap, &effects);
     run_effects(node, &effects);
@@ -53,12 +47,16 @@ static void save_done(struct io_job *job)
 
 static void save_begin(struct node *node, const struct bootstrap_effects *effects)
 {
-    ASSERT(effects->save_bytes.size <= IDENTITY_BOOTSTRAP_BYTES_MAX);
-    node->forming->saving = node->identity;
-    node->forming->saving.formed = effects->save_formed;
-    node->forming->saving.bootstrap_bytes = effects->save_bytes.size;
-    memcpy(node->forming->saving.bootstrap, effects->save_bytes.data, effects->save_bytes.size);
-    node_job_begin(node, &node->forming->job, save_run, save_done);
+    static const struct lifecycle_event offered = { .kind = EVENT_OFFERED };
+    static const struct lifecycle_event formed = { .kind = EVENT_FORMED };
+    struct node_forming *f = node->forming;
+    f->saving = effects->save_bytes;
+    f->save = (struct record_update){ .edit = save_edit, .done = save_done };
+    if (effects->save_formed && !record_is_formed(&node->record))
+        f->save.event = &formed;
+    else if (node->record.state == STATE_EMPTY)
+        f->save.event = &offered;
+    node_record_update(node, &f->save);
 }
 
 /* Records each member's incarnation (the random ID of its data directory) in the membership.
@@ -92,8 +90,8 @@ static void start_first_election(struct node *node)
         if (!(m->members[i].roles & RAFT_VOTER))
             continue;
         voters++;
-        rank += id < node->identity.member_id;
-        connected += id == node->identity.member_id || peer_net_is_up(node->peers, id);
+        rank += id < node->record.member_id;
+        connected += id == node->record.member_id || peer_net_is_up(node->peers, id);
     }
     if (!node->may_vote || node->status.leader != 0 || connected <= voters / 2)
         return;
@@ -122,8 +120,8 @@ static void formed(struct node *node)
     node->may_vote = true;
     peer_net_set_cluster_hash(node->peers, bootstrap_hello_hash(&node->forming->bootstrap));
     raft_set_may_vote(node->raft, true);
-    LOG_INFOF("the cluster has formed", log_id("cluster", node->identity.cluster_id),
-              log_id("member", node->identity.member_id));
+    LOG_INFOF("the cluster has formed", log_id("cluster", node->record.cluster_id),
+              log_id("member", node->record.member_id));
     struct raft_event tick = { .type = RAFT_EV_TICK };
     node_step(node, &tick);
     start_first_election(node);
@@ -134,8 +132,10 @@ static void run_effects(struct node *node, const struct bootstrap_effects *effec
     if (effects->fatal && node_is_blank(node))
         return; /* it rejoins under another ID (blank.h) */
     if (effects->fatal) {
-        node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot participate in the cluster",
-                  effects->fatal);
+        static const struct lifecycle_event refused = { .kind = EVENT_REFUSED };
+        struct error why;
+        error_set(&why, "this member cannot participate in the cluster: %s", effects->fatal);
+        node_leave(node, &refused, EXIT_CODE_FOREIGN_DATA, why.message);
         return;
     }
     if (effects->announce_all)
@@ -227,22 +227,19 @@ bool node_is_bootstrapped(const struct node *node)
 
 bool node_is_blank(const struct node *node)
 {
-    enum start_kind kind = node->options.start.kind;
-    return (kind == START_MEMBER || kind == START_JOIN) && node->identity.was_created_empty &&
-           !node_bootstrap(node)->wanted.formed;
+    return record_is_blank(&node->record) && !node_bootstrap(node)->wanted.formed;
 }
 
 bool node_is_empty(const struct node *node)
 {
-    bool is_added = node->identity.joined && node->identity.was_created_empty;
+    bool is_added = node->record.origin == ORIGIN_JOIN;
     return node_is_blank(node) ||
            (is_added && !raft_awaits_repair(node->raft) && raft_last_pos(node->raft).index == 0);
 }
 
 bool node_is_unused_restore(const struct node *node)
 {
-    return node->options.start.kind == START_MEMBER && node->identity.was_restored_to_latest &&
-           !node_bootstrap(node)->wanted.formed;
+    return record_was_restored_to_latest(&node->record) && !node_bootstrap(node)->wanted.formed;
 }
 
 const struct bootstrap *node_bootstrap(const struct node *node)
@@ -280,7 +277,7 @@ struct peer_history node_history(const struct node *node)
 /* Whether this is an initial member without data, as opposed to a restored one. */
 static bool is_blank_initial(const struct node *node)
 {
-    return !node->identity.joined && machine_state(node->machine)->applied.index == 0 &&
+    return !record_has_joined(&node->record) && machine_state(node->machine)->applied.index == 0 &&
            epoch_of(node->status.term) == 0;
 }
 
@@ -289,7 +286,7 @@ static bool is_blank_initial(const struct node *node)
 static uint64_t restored_hash(const struct node *node)
 {
     const struct machine_state *state = machine_state(node->machine);
-    if (node->identity.formed || state->state_hash == 0)
+    if (record_is_formed(&node->record) || state->state_hash == 0)
         return 0;
     uint64_t hash = checksum_u64(state->state_hash, state->applied.index);
     /* The initial members are only the voters, and a manual restore does not keep the learners. */
@@ -306,12 +303,12 @@ static enum exit_code forming_begin(struct node *node, struct error *error)
     struct membership no_members;
     membership_init(&no_members);
     struct bootstrap_options options = {
-        .own_id = node->identity.member_id,
-        .incarnation = node->identity.incarnation,
-        .initial = node->identity.joined ? &no_members : node->options.initial,
-        .joins = node->identity.joined,
+        .own_id = node->record.member_id,
+        .incarnation = node->record.incarnation,
+        .initial = record_has_joined(&node->record) ? &no_members : node->options.initial,
+        .joins = record_has_joined(&node->record),
         .restored_hash = restored_hash(node),
-        .saved = slice_of(node->identity.bootstrap, node->identity.bootstrap_bytes),
+        .saved = slice_of(node->record.bootstrap, node->record.bootstrap_bytes),
         .origin = { .history = node->options.initial_history,
                     .began_ms = node->io->ops->wall_ms(node->io),
                     .gives_up = node->options.start_over.history },

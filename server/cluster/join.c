@@ -101,9 +101,9 @@ static void join_on_turn(struct node *node)
     struct node_join *j = node->join;
     if (node->is_draining || node->status.role != RAFT_LEADER || !node->may_vote || j->is_recording)
         return;
-    struct seen own = { .member = node->identity.member_id, .was_converted = true };
-    if (node->identity.was_converted && is_recordable(node, &own)) {
-        memcpy(own.incarnation, node->identity.incarnation, sizeof own.incarnation);
+    struct seen own = { .member = node->record.member_id, .was_converted = true };
+    if (node->record.origin == ORIGIN_ETCD && is_recordable(node, &own)) {
+        memcpy(own.incarnation, node->record.incarnation, sizeof own.incarnation);
         record_begin(node, &own);
         return;
     }

@@ -76,7 +76,7 @@ static bool rpc_send(struct node *node, struct node_rpc *rpc)
     rpc->sent_to = node->status.leader;
     rpc->sent_term = node->status.term;
     if (leads)
-        node_on_rpc_request(node, node->identity.member_id, &sent);
+        node_on_rpc_request(node, node->record.member_id, &sent);
     return true;
 }
 
@@ -182,7 +182,7 @@ bool node_rpc_on_removed(struct node *node)
     for (struct list *at = all->next; at != all;) {
         struct node_rpc *rpc = LIST_ENTRY(at, struct node_rpc, link);
         at = at->next;
-        if (rpc->removes == node->identity.member_id && rpc->sent_term != 0) {
+        if (rpc->removes == node->record.member_id && rpc->sent_term != 0) {
             finish(rpc, ETCD_OK, (struct slice){ 0 });
             was_requested = true;
             at = all->next; /* the callback may have cancelled others */
@@ -244,7 +244,7 @@ static void respond(struct incoming *in, enum etcd_error error, uint64_t index, 
     struct peer_rpc_response sent = { in->id, slice_of_text(etcd_error_text(error)), index, bytes };
     list_remove(&in->link);
     node->rpcs->incoming_count--;
-    if (in->member == node->identity.member_id)
+    if (in->member == node->record.member_id)
         node_on_rpc_response(node, node->status.leader, &sent);
     else
         IGNORE(!peer_net_send_rpc_response(node->peers, in->member, &sent), "the sender times out");

@@ -132,7 +132,7 @@ static void report_fill(const struct node *node, struct peer_ping *report)
     report->disk_us = figure_of(max_u64(current_us, usual_us));
     for (uint32_t i = 0; i < m->member_count; i++) {
         uint64_t id = m->members[i].id;
-        if (id == node->identity.member_id)
+        if (id == node->record.member_id)
             continue;
         const struct peer_ping *theirs = report_of(node, id);
         uint32_t at = report->link_count++;
@@ -247,8 +247,7 @@ void node_measure_matrix(const struct node *node, struct placement_matrix *ret_m
     report_fill(node, &own);
     for (uint32_t i = 0; i < m->count; i++) {
         uint64_t id = m->members[i].id;
-        const struct peer_ping *report =
-            id == node->identity.member_id ? &own : report_of(node, id);
+        const struct peer_ping *report = id == node->record.member_id ? &own : report_of(node, id);
         if (report)
             matrix_add(m, i, report);
     }
@@ -271,7 +270,7 @@ static void links_follow_config(struct node *node)
     }
     for (uint32_t i = 0; i < m->member_count; i++) {
         uint64_t id = m->members[i].id;
-        if (id != node->identity.member_id && !link_to(node, id))
+        if (id != node->record.member_id && !link_to(node, id))
             link_to(node, 0)->id = id;
     }
 }

@@ -1,24 +1,33 @@
 #include "server/cluster/move.h"
 
-#include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/buffer.h"
+#include "base/checksum.h"
 #include "base/log.h"
+#include "server/cluster/change.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
-#include "storage/disk/whole_file.h"
+#include "server/node/replica/transition.h"
 
-enum { FILE_BYTES_MAX = MEMBERSHIP_NAME_BYTES_MAX + 2 + PEER_URLS_MAX * (PEER_URL_BYTES_MAX + 1) };
+enum { TEXT_BYTES_MAX = MEMBERSHIP_NAME_BYTES_MAX + 2 + PEER_URLS_MAX * (PEER_URL_BYTES_MAX + 1) };
 
 struct node_move {
     struct node *node;
-    const char *objection;         /* NULL: the member has not moved, or that is confirmed */
-    bool is_reached;               /* a member has dialled this process */
-    bool is_saved;                 /* the file has `location`, or is being written */
-    char location[FILE_BYTES_MAX]; /* according to the flags */
-    struct io_job job;
-    int err;
+    const char *objection; /* NULL: the member has not moved, or that is confirmed */
+    bool is_reached;       /* a member has dialled this process */
+    bool is_saved;         /* the record has `location`, or is being written */
+    uint64_t location;     /* according to the flags */
+    struct record_update save;
+    uint64_t asks_ms;
+    struct record_update adoption;
+
+    /* On the leader. */
+    bool is_changing;
+    char urls[PEER_URLS_MAX][PEER_URL_BYTES_MAX + 1];
+    struct member_change change;
+    struct member_change_request request;
 };
 
 const char *node_move_objection(const struct node *node)
@@ -31,49 +40,188 @@ bool node_move_is_unreached(const struct node *node)
     return node->move->objection && !node->move->is_reached;
 }
 
-/* ---- the file ---- */
+/* ---- the node record ---- */
 
-static int location_save(struct node *node)
+/* As in etcd, a member with data does not need --initial-advertise-peer-urls. Without that flag,
+ * it is where the membership says, provided that it listens there. */
+static bool listens_as_registered(const struct node_options *o, const struct membership_member *own)
 {
-    return whole_file_replace(node->io, node->dir_fd, MOVE_LOCATION_FILE, MOVE_LOCATION_FILE ".new",
-                              slice_of_text(node->move->location));
+    struct addr_url url;
+    const char *why;
+    if (!o->has_default_peer_url || !own || own->peer.count == 0 ||
+        !addr_parse_url(slice_of_text(own->peer.urls[0]), &url, &why))
+        return false;
+    for (size_t i = 0; i < o->peer_addr_count; i++) {
+        struct addr_url at;
+        if (addr_parse_url(slice_of_text(o->listen_peer_urls[i]), &at, &why) &&
+            at.port == url.port &&
+            (strcmp(at.host, "0.0.0.0") == 0 || strcmp(at.host, "::") == 0 ||
+             membership_url_is_same(o->listen_peer_urls[i], own->peer.urls[0])))
+            return true;
+    }
+    return false;
 }
 
-static void save_run(struct io_job *job)
+static struct membership_urls urls_of(const char *const *urls, size_t count)
 {
-    struct node_move *m = LIST_ENTRY(job, struct node_move, job);
-    m->err = location_save(m->node);
+    struct membership_urls list = { .count = (uint32_t)count };
+    memcpy(list.urls, urls, count * sizeof *urls);
+    return list;
 }
 
-static void save_done(struct io_job *job)
+static uint64_t location_of(const char *name, const struct membership_urls *peer)
 {
-    struct node_move *m = LIST_ENTRY(job, struct node_move, job);
-    work_end(&m->node->work, WORK_JOB);
-    if (m->err != 0) /* the next start merely needs another confirmation */
-        LOG_WARNF("cannot record the member's new location", log_text("why", strerror(-m->err)));
+    char storage[TEXT_BYTES_MAX];
+    struct buffer text = buffer_text(storage, sizeof storage);
+    buffer_add_format(&text, "%s\n", name);
+    for (size_t i = 0; i < peer->count; i++)
+        buffer_add_format(&text, "%s\n", peer->urls[i]);
+    return checksum(slice_of(text.data, text.size), 0);
+}
+
+static void save_edit(struct record_update *update, struct node_record *next)
+{
+    next->location = LIST_ENTRY(update, struct node_move, save)->location;
+}
+
+static void save_done(struct record_update *update, int err)
+{
+    (void)update;
+    if (err != 0) /* the next start merely needs another confirmation */
+        LOG_WARNF("cannot record the member's new location", log_text("why", record_strerror(err)));
+}
+
+/* ---- the member that moves ---- */
+
+uint64_t node_move_asks_ms(const struct node *node)
+{
+    return node->move->objection && node->status.leader == 0 ? node->move->asks_ms : UINT64_MAX;
+}
+
+static void adoption_edit(struct record_update *update, struct node_record *next)
+{
+    (void)update;
+    next->generation++;
+}
+
+static void adoption_done(struct record_update *update, int err)
+{
+    if (err == 0)
+        LOG_INFOF("the cluster has recorded this member's new peer URL");
+    else
+        LIST_ENTRY(update, struct node_move, adoption)->asks_ms = 0;
+    save_done(update, err);
+}
+
+void node_move_on_granted(struct node *node)
+{
+    struct node_move *m = node->move;
+    m->asks_ms = UINT64_MAX;
+    m->adoption = (struct record_update){ .edit = adoption_edit, .done = adoption_done };
+    node_record_update(node, &m->adoption);
+}
+
+/* ---- the other members ---- */
+
+static void on_changed(struct member_change_request *request, enum etcd_error error)
+{
+    struct node_move *m = LIST_ENTRY(request, struct node_move, request);
+    m->is_changing = false;
+    if (error == ETCD_OK)
+        LOG_WARNF("moved a member to its new peer URL", LOG_MEMBER(m->node, m->change.id));
+    else
+        LOG_WARNF("cannot move a member to its new peer URL yet", LOG_MEMBER(m->node, m->change.id),
+                  log_text("why", etcd_error_text(error)));
+}
+
+bool node_move_on_request(struct node *node, const struct membership_member *member,
+                          const struct peer_join_query *query, bool may_begin)
+{
+    struct node_move *m = node->move;
+    const struct peer_disk *disk = &query->moving_disk;
+    const struct membership_urls peer = urls_of(query->peer_urls, query->peer_url_count);
+    struct raft_member_progress progress;
+    if (memcmp(member->incarnation, disk->incarnation, sizeof disk->incarnation) != 0 ||
+        membership_is_joint(&node->membership))
+        return false;
+    if (membership_urls_overlap(&member->peer, &peer))
+        return member->generation == disk->generation + 1;
+    if (!may_begin || m->is_changing || !node_leads(node) ||
+        member->generation != disk->generation || member->id == node->record.member_id ||
+        peer_net_is_up(node->peers, member->id) ||
+        !raft_member_progress(node->raft, member->id, &progress) || progress.active)
+        return false;
+    m->is_changing = true;
+    m->change = (struct member_change){
+        .type = MEMBER_MOVE, .id = member->id, .peer = peer, .generation = disk->generation
+    };
+    for (uint32_t i = 0; i < peer.count; i++) {
+        snprintf(m->urls[i], sizeof m->urls[i], "%s", peer.urls[i]);
+        m->change.peer.urls[i] = m->urls[i];
+    }
+    m->request = (struct member_change_request){ .changes = &m->change,
+                                                 .change_count = 1,
+                                                 .done = on_changed };
+    node_change_members(node, &m->request);
+    return false;
+}
+
+/* Until a move is known to be committed, the directory at the old URL may still have to lead. The
+ * one at the new URL, which is `peer`, waits for its generation either way. */
+static bool is_outdated(const struct node *node, uint64_t id, uint32_t generation,
+                        const struct membership_urls *peer)
+{
+    const struct membership_member *applied = membership_by_id(&node->membership, id);
+    const struct membership_member *newest = membership_by_id(node_config_current(node), id);
+    if (!newest || generation >= newest->generation)
+        return false;
+    return (newest->roles & RAFT_VOTER) || (applied && generation < applied->generation) ||
+           membership_urls_overlap(&newest->peer, peer);
+}
+
+static const char outdated_text[] =
+    "the cluster has moved this member to a new peer URL; if this node is not the one there, its "
+    "data directory is an old copy, and must not be used";
+
+/* Runs before a node counts any vote or acknowledgement under a new configuration. */
+static void outdated_disconnect(struct node *node)
+{
+    const struct membership *m = node_config_current(node);
+    for (uint32_t i = 0; node->peers && i < m->member_count; i++) {
+        uint64_t id = m->members[i].id;
+        const struct peer_disk *disk = peer_net_disk(node->peers, id);
+        if (disk && is_outdated(node, id, disk->generation, &(struct membership_urls){ 0 }))
+            peer_net_disconnect(node->peers, id, outdated_text);
+    }
 }
 
 /* ---- module hooks ---- */
+
+static void move_on_status(struct node *node, const struct raft_status *before)
+{
+    (void)before;
+    outdated_disconnect(node);
+}
 
 /* The volumes of two members were probably exchanged, and neither would ever be reached. */
 static enum exit_code owner_check(const struct node *node, struct error *error)
 {
     const struct node_options *o = &node->options;
     const struct membership_member *named = membership_by_name(&node->membership, o->name);
-    if (!named || named->id == node->identity.member_id || named->peer.count == 0 ||
+    if (!named || named->id == node->record.member_id || named->peer.count == 0 ||
         o->peer_url_count == 0 || strcmp(named->peer.urls[0], o->peer_urls[0]) != 0)
         return EXIT_CODE_OK;
     return FAIL(error, EXIT_CODE_FOREIGN_DATA,
                 "the data directory %s belongs to member %llx, but the flags describe member %llx "
                 "of the same cluster; correct --data-dir, or --name and the peer URLs",
-                o->data_dir, (unsigned long long)node->identity.member_id,
+                o->data_dir, (unsigned long long)node->record.member_id,
                 (unsigned long long)named->id);
 }
 
 static bool has_other_voter(const struct node *node, const struct membership *m)
 {
     for (uint32_t i = 0; i < m->member_count; i++)
-        if (m->members[i].id != node->identity.member_id && (m->members[i].roles & RAFT_VOTER))
+        if (m->members[i].id != node->record.member_id && (m->members[i].roles & RAFT_VOTER))
             return true;
     return false;
 }
@@ -84,59 +232,54 @@ void node_move_on_join_request(struct node *node)
 }
 
 /* This is what the original looks like after `member update` has made way for its copy. */
-static bool is_registered_elsewhere(const struct node *node)
+static bool is_registered_elsewhere(const struct node *node, const struct membership_urls *here)
 {
     const struct membership *m = node_config_current(node);
-    const struct membership_member *own = membership_by_id(m, node->identity.member_id);
+    const struct membership_member *own = membership_by_id(m, node->record.member_id);
     for (uint32_t i = 0; own && i < own->peer.count; i++)
-        for (size_t k = 0; k < node->options.peer_url_count; k++)
-            if (membership_url_is_same(own->peer.urls[i], node->options.peer_urls[k]))
+        for (size_t k = 0; k < here->count; k++)
+            if (membership_url_is_same(own->peer.urls[i], here->urls[k]))
                 return false;
     return own && has_other_voter(node, m);
 }
 
-static const char *objection_of(const struct node *node, bool has_moved)
+static const char *objection_of(const struct node *node, const struct membership_urls *here,
+                                bool has_moved)
 {
-    if (!node->identity.formed || node_is_read_only(node) || node->new_cluster_due)
+    if (!record_is_formed(&node->record) || node_is_read_only(node) || node->new_cluster_due)
         return NULL;
-    if (is_registered_elsewhere(node))
+    if (is_registered_elsewhere(node, here))
         return "the cluster has another peer URL for this member, so a copy of its data directory "
                "may be running there; correct --initial-advertise-peer-urls, or run `holdfastctl "
                "member update`";
     return has_moved ? "this member's name or peer URL has changed, so its data directory may be a "
-                       "copy; if the original is stopped for good, delete "
-                       "DATA_DIR/member/" MOVE_LOCATION_FILE " and restart"
+                       "copy; if the original is stopped for good, stop this member and run "
+                       "`holdfastctl data-dir accept DATA_DIR`"
                      : NULL;
 }
 
 /* --force-new-cluster may yet be refused, so it confirms a move only once it has taken effect. */
 static enum exit_code move_begin(struct node *node, struct error *error)
 {
-    const struct node_options *o = &node->options;
     struct node_move *m = node->move;
-    char saved[FILE_BYTES_MAX] = "";
-    struct buffer text = buffer_text(m->location, sizeof m->location);
-    buffer_add_format(&text, "%s\n", o->name);
-    for (size_t i = 0; i < o->peer_url_count; i++)
-        buffer_add_format(&text, "%s\n", o->peer_urls[i]);
-    int64_t got =
-        whole_file_load(node->io, node->dir_fd, MOVE_LOCATION_FILE, saved, sizeof saved - 1);
-    m->is_saved = strcmp(saved, m->location) == 0;
-    m->objection = objection_of(node, got >= 0 && !m->is_saved);
+    const struct node_options *o = &node->options;
+    const struct membership_member *own =
+        membership_by_id(node_config_current(node), node->record.member_id);
+    const struct membership_urls here =
+        listens_as_registered(o, own) ? own->peer : urls_of(o->peer_urls, o->peer_url_count);
+    m->location = location_of(o->name, &here);
+    m->is_saved = node->record.location == m->location;
+    m->objection = objection_of(node, &here, node->record.location != 0 && !m->is_saved);
+    m->asks_ms = m->is_saved || o->has_default_peer_url
+                     ? UINT64_MAX
+                     : io_now_ms(node->io) + o->election_timeout_ms;
     if (m->objection)
         LOG_WARNF(
             "this member will not use a witness or a backup repository until another voter or "
             "the operator confirms its move",
             log_text("why", m->objection));
-    bool is_unformed = !node->identity.formed && !node->identity.joined;
-    enum exit_code code = m->objection || is_unformed ? owner_check(node, error) : EXIT_CODE_OK;
-    if (code != EXIT_CODE_OK || m->objection || m->is_saved || node->new_cluster_due)
-        return code;
-    m->is_saved = true;
-    int err = got >= 0 || got == -ENOENT ? location_save(node) : (int)got;
-    return err == 0 ? EXIT_CODE_OK
-                    : node_error_set(error, err == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                                     "cannot use the data directory", o->data_dir, strerror(-err));
+    bool is_unformed = !record_is_formed(&node->record) && !record_has_joined(&node->record);
+    return m->objection || is_unformed ? owner_check(node, error) : EXIT_CODE_OK;
 }
 
 /* A refused Hello also counts as being reached, or two members that have both moved would refuse
@@ -144,10 +287,14 @@ static enum exit_code move_begin(struct node *node, struct error *error)
 static const char *move_check_hello(struct node *node, const struct peer_hello *hello,
                                     enum peer_rejection *ret_why)
 {
+    const struct membership_urls peer = urls_of(hello->peer_urls, hello->peer_url_count);
+    bool is_old = is_outdated(node, hello->member_id, hello->generation, &peer);
     node->move->is_reached = true;
-    if (!hello->may_be_copy)
+    if (!hello->may_be_copy && !is_old)
         return NULL;
     *ret_why = PEER_REJECTION_TEMPORARY;
+    if (is_old)
+        return outdated_text;
     return "the member has moved, and has not been reached at the peer URL that the cluster has "
            "for it; if it is not a copy, run `holdfastctl member update`";
 }
@@ -155,7 +302,7 @@ static const char *move_check_hello(struct node *node, const struct peer_hello *
 /* A leader's membership is only known to be current once it has applied an entry of its term. */
 static bool is_confirmed_by_voter(const struct node *node)
 {
-    if (node->status.leader != node->identity.member_id)
+    if (node->status.leader != node->record.member_id)
         return node->status.leader != 0;
     return node_leads(node) && has_other_voter(node, &node->membership);
 }
@@ -170,7 +317,8 @@ static void move_on_turn(struct node *node)
     if (m->objection || m->is_saved || node->new_cluster_due || node->is_draining)
         return;
     m->is_saved = true;
-    node_job_begin(node, &m->job, save_run, save_done);
+    m->save = (struct record_update){ .edit = save_edit, .done = save_done };
+    node_record_update(node, &m->save);
 }
 
 static bool move_open(struct node *node)
@@ -191,6 +339,8 @@ const struct node_module node_move_module = {
     .open = move_open,
     .check_start = move_begin,
     .check_hello = move_check_hello,
+    .on_status = move_on_status,
+    .on_members = outdated_disconnect,
     .on_turn = move_on_turn,
     .done = move_done,
 };

@@ -7,21 +7,27 @@
  *
  * - by another voter, which sends only to the peer URL in the membership. A member that has a
  *   leader without the witness, and is not the only voter, is thus the one at that URL;
- * - or by the operator, who deletes the file "location" or passes --force-new-cluster.
+ * - or by the operator, who runs `holdfastctl data-dir accept` or passes --force-new-cluster.
  *
  * Its peers also refuse it until one of them has dialled it, or it would keep displacing the
  * connections of the original. For a sole voter, a request to join counts as well, since a new
  * member dials no peers until it has received the log.
  *
- * The file has the last confirmed name and peer URLs, one per line.
+ * A moved member that finds no leader asks to be recorded at its new URL (server/daemon/join.h):
+ *   1. If nothing answers at the old URL, the leader commits MEMBER_MOVE, which makes the member a
+ *      learner, with the new URL and the next generation of its incarnation.
+ *   2. Once that is applied, the node at the new URL may adopt that generation.
+ *   3. It is promoted when it has caught up (promote.h).
+ * To Raft, that removes one voter and adds another. The entry that gives the vote back carries the
+ * generation, and a node that has it in its log refuses the earlier ones, so no quorum can count a
+ * copy in place of the one that was moved.
  *
  * Thread: the event loop. */
 #ifndef SERVER_CLUSTER_MOVE_H
 #define SERVER_CLUSTER_MOVE_H
 
+#include "server/members/membership.h"
 #include "server/node/replica/module.h"
-
-#define MOVE_LOCATION_FILE "location"
 
 /* Returns why the member must not use the witness or the repository, or NULL if it may. The text is
  * static. */
@@ -30,6 +36,17 @@ const char *node_move_objection(const struct node *node);
 bool node_move_is_unreached(const struct node *node);
 
 void node_move_on_join_request(struct node *node);
+
+/* Returns the time from which the daemon should ask for step 1, or UINT64_MAX. */
+uint64_t node_move_asks_ms(const struct node *node);
+
+/* Handles that request. Returns whether the sender may take step 2. Otherwise begins step 1 if
+ * `may_begin` is set and this node is able to. */
+bool node_move_on_request(struct node *node, const struct membership_member *member,
+                          const struct peer_join_query *query, bool may_begin);
+
+/* Takes step 2. */
+void node_move_on_granted(struct node *node);
 
 extern const struct node_module node_move_module;
 

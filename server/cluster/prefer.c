@@ -101,7 +101,7 @@ static bool is_healthy(const struct node *node, uint64_t id)
 
 static bool could_lead(const struct node *node, const struct membership_member *member)
 {
-    return member->id != node->identity.member_id && (member->roles & RAFT_VOTER) &&
+    return member->id != node->record.member_id && (member->roles & RAFT_VOTER) &&
            is_healthy(node, member->id) &&
            (!node_differs_from(node, member->id) || node_must_hand_over(node));
 }
@@ -121,7 +121,7 @@ void node_prefer_set_condition(struct node *node, node_prefer_condition_fn *fn, 
 static bool check_begin(const struct node *node, struct check *c)
 {
     const struct membership *m = node_config_current(node);
-    const struct membership_member *own = membership_by_id(m, node->identity.member_id);
+    const struct membership_member *own = membership_by_id(m, node->record.member_id);
     if (!own)
         return false;
     *c = (struct check){ .own = (uint32_t)(own - m->members) };
@@ -243,7 +243,7 @@ static void hold_update(struct node *node, const struct check *c)
     struct node_prefer *p = node->prefer;
     const struct node_last_move *move = node_measure_last_move(node);
     if (move->serial != p->seen_serial)
-        p->tenure.is_held = move->requested_to == node->identity.member_id &&
+        p->tenure.is_held = move->requested_to == node->record.member_id &&
                             io_now_ms(node->io) < move->until_ms + WAIT_MIN_MS;
     p->seen_serial = move->serial;
     const struct conditions *then = &p->tenure.accepted;
@@ -265,7 +265,7 @@ void node_prefer_on_request(struct node *node, uint64_t to)
     *move = (struct node_last_move){ .serial = move->serial + 1,
                                      .until_ms = io_now_ms(node->io),
                                      .requested_to = to };
-    if (to == node->identity.member_id)
+    if (to == node->record.member_id)
         conditions_accept(node);
 }
 

@@ -23,7 +23,7 @@ struct node_publish {
 static bool attributes_are_current(const struct node *node)
 {
     const struct membership_member *own =
-        membership_by_id(&node->membership, node->identity.member_id);
+        membership_by_id(&node->membership, node->record.member_id);
     if (!own || strcmp(own->name, node->options.name) != 0 ||
         strcmp(own->zone, node->options.zone) != 0 ||
         own->leader_priority != node->options.leader_priority ||
@@ -89,7 +89,7 @@ static void publish_if_due(struct node *node)
         return;
     }
     Holdfastpb__MemberAttributes attributes = HOLDFASTPB__MEMBER_ATTRIBUTES__INIT;
-    attributes.member_id = node->identity.member_id;
+    attributes.member_id = node->record.member_id;
     attributes.name = (char *)node->options.name;
     attributes.client_urls = (char **)node->options.client_urls;
     attributes.n_client_urls = node->options.client_url_count;

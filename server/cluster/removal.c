@@ -7,6 +7,7 @@
 #include "server/members/epoch.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
+#include "server/node/replica/transition.h"
 
 /* Several times the longest interval between connection attempts. */
 enum { REPORT_TTL_MS = 5000 };
@@ -26,18 +27,22 @@ struct node_removal {
 
 /* ---- stopping ---- */
 
+/* An unconfirmed report comes from a forced member, which may lack this one's latest writes. */
 static void stop_node(void *owner)
 {
-    const struct node *node = owner;
-    if (node->removal->is_confirmed)
-        node_fail(owner, EXIT_CODE_REMOVED, "this member was removed",
-                  NODE_REMOVED_TEXT "; to join again, it needs a blank data directory");
-    else /* the report comes from a forced member, which may lack this one's latest writes */
-        node_fail(owner, EXIT_CODE_REMOVED, "another member reports that this one was removed",
-                  NODE_REMOVED_TEXT
-                  "; if `holdfastctl member list` confirms it, move the data directory aside to "
-                  "join again. Keep it: after --force-new-cluster on another member, it may hold "
-                  "the only copy of some writes");
+    struct node *node = owner;
+    bool is_confirmed = node->removal->is_confirmed;
+    const struct lifecycle_event event =
+        node_removal_event(node, is_confirmed ? EVENT_REMOVED : EVENT_EXCLUDED);
+    node_leave(
+        node, &event, EXIT_CODE_REMOVED,
+        is_confirmed
+            ? "this member was removed: " NODE_REMOVED_TEXT
+              "; to join again, it needs a blank data directory"
+            : "another member reports that this one was removed: " NODE_REMOVED_TEXT
+              "; if `holdfastctl member list` confirms it, move the data directory aside to "
+              "join again. Keep it: after --force-new-cluster on another member, it may hold "
+              "the only copy of some writes");
 }
 
 static void stop_after(struct node *node, uint64_t wait_ms, bool is_confirmed)
@@ -92,7 +97,7 @@ static bool voters_agree(const struct node *node, uint64_t now_ms)
         if (!(m->members[i].roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)))
             continue;
         voters++;
-        others += m->members[i].id != node->identity.member_id;
+        others += m->members[i].id != node->record.member_id;
         reports += has_reported(node->removal, m->members[i].id, now_ms);
     }
     return reports > others / 2 && (reports >= 2 || voters == 1 || m->witness.id != 0);
@@ -119,7 +124,7 @@ static void removal_on_refused(struct node *node, uint64_t member, enum peer_rej
         REMOVAL_LEADERLESS_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
     bool is_fenced = why == PEER_REJECTION_FENCED;
     bool is_expected =
-        node_rpc_on_removed(node) || membership_is_removed(m, node->identity.member_id);
+        node_rpc_on_removed(node) || membership_is_removed(m, node->record.member_id);
     if (is_fenced || is_expected || voters_agree(node, now_ms) ||
         now_ms - r->leaderless_ms >= leaderless_max_ms)
         stop_after(node, node->options.heartbeat_ms, !is_fenced);

@@ -11,7 +11,7 @@
  * - Unconfirmed: one member reports it from a later epoch, which is how --force-new-cluster fences
  *   the old members and prevents a split brain. That epoch may lack writes that we have.
  *
- * In both cases the node fails with EXIT_CODE_REMOVED. Thread: the event loop. */
+ * Unless it rejoins, the node fails with EXIT_CODE_REMOVED. Thread: the event loop. */
 #ifndef SERVER_CLUSTER_REMOVAL_H
 #define SERVER_CLUSTER_REMOVAL_H
 
@@ -19,7 +19,7 @@
 
 enum { REMOVAL_LEADERLESS_TIMEOUTS = 5 };
 
-/* Only a confirmed removal allows the data directory to be set aside. */
+/* Only a confirmed removal lets scripts delete the data directory. */
 bool node_removal_is_confirmed(const struct node *node);
 
 extern const struct node_module node_removal_module;

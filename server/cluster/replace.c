@@ -77,7 +77,7 @@ static bool is_another_catching_up(const struct node *node, uint64_t except)
         const struct membership_member *member = &node->membership.members[i];
         if (member->id == except || member->auto_promote == AUTO_PROMOTE_NO ||
             node_member_is_unarchived(node, member) ||
-            (member->replaces == node->identity.member_id && raft_witness_half(node->raft)))
+            (member->replaces == node->record.member_id && raft_witness_half(node->raft)))
             continue;
         if ((member->id == added->key && io_now_ms(node->io) < added->until_ms) ||
             node_member_is_advancing(node, member->id))
@@ -89,8 +89,8 @@ static bool is_another_catching_up(const struct node *node, uint64_t except)
 /* Returns NULL if nothing prevents it. */
 static const char *obstacle_of(struct node *node, const struct membership_member *member)
 {
-    if (!node->options.auto_replace)
-        return "--auto-replace is off; run `holdfastctl member replace NAME`";
+    if (node->options.lifecycle.if_empty == IF_EMPTY_WAIT)
+        return "--if-empty is wait; run `holdfastctl member replace NAME`";
     if (member->is_in_maintenance)
         return "it is in maintenance; run `holdfastctl maintenance NAME off`";
     if (is_another_catching_up(node, member->id))

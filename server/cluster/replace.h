@@ -1,4 +1,4 @@
-/* replace.h: the leader replaces a member that has lost its disk (--auto-replace).
+/* replace.h: the leader replaces a member that has lost its disk (--if-empty).
  *
  * The evidence is the response to the leader's own connection: the process at the member's peer
  * URL, authenticated like any peer, says that it has a blank disk (blank.h). One change then

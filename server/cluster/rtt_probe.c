@@ -10,7 +10,7 @@ static bool is_drained(const struct node *node)
     const struct membership *m = node_config_current(node);
     struct raft_member_progress progress;
     for (uint32_t i = 0; i < m->member_count; i++)
-        if (m->members[i].id != node->identity.member_id &&
+        if (m->members[i].id != node->record.member_id &&
             raft_member_progress(node->raft, m->members[i].id, &progress) && progress.active &&
             progress.match < raft_last_pos(node->raft).index)
             return false;

@@ -206,7 +206,7 @@ static void scrub_begin(struct node *node)
     if (node->repair.cause == REPAIR_CAUSE_OUTVOTED)
         node->scrub->ask_ms = io_now_ms(node->io) + OUTVOTED_AGAIN_MS;
     if (first_ms > 0)
-        schedule(node->scrub, first_ms + node->identity.member_id % first_ms);
+        schedule(node->scrub, first_ms + node->record.member_id % first_ms);
 }
 
 /* This applies even if regular passes are disabled. */

@@ -220,7 +220,7 @@ static struct overdue overdue_find(struct node *node, uint64_t now_ms)
         const struct membership_member *member = &node->membership.members[i];
         bool is_silent = !is_active(node, member);
         uint64_t since_ms = lost_since(node->spare, member->id, is_silent, now_ms);
-        if (member->replaces == node->identity.member_id)
+        if (member->replaces == node->record.member_id)
             successor = member;
         is_adding |=
             member->replaces != 0 || (member->auto_promote != AUTO_PROMOTE_NO && !is_silent);

@@ -42,7 +42,7 @@ bool node_transfer_is_risky(const struct node *node)
 uint32_t node_transfer_extra_ms(const struct node *node, uint64_t to)
 {
     const struct membership *config = node_config_current(node);
-    const struct membership_member *own = membership_by_id(config, node->identity.member_id);
+    const struct membership_member *own = membership_by_id(config, node->record.member_id);
     const struct membership_member *target = membership_by_id(config, to);
     if (!own || !target)
         return 0;
@@ -74,7 +74,7 @@ static enum etcd_error refusal(const struct node *node, uint64_t to)
 void node_transfer(struct node *node, struct node_transfer *transfer)
 {
     enum etcd_error error = refusal(node, transfer->to);
-    if (error != ETCD_OK || transfer->to == node->identity.member_id) {
+    if (error != ETCD_OK || transfer->to == node->record.member_id) {
         transfer->done(transfer, error);
         return;
     }
@@ -132,7 +132,7 @@ static void finish_all(struct node *node, uint64_t leader, enum etcd_error error
 static void transfer_on_status(struct node *node, const struct raft_status *before)
 {
     uint64_t leader = node->status.leader;
-    if (leader == 0 || leader == before->leader || leader == node->identity.member_id)
+    if (leader == 0 || leader == before->leader || leader == node->record.member_id)
         return;
     if (node->transfers->count > 0 || node->is_draining)
         node->counters.transfers++;

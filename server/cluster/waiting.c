@@ -22,7 +22,7 @@ struct node_waiting {
 static bool is_missing(const struct node *node, const struct membership_member *member)
 {
     return (member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) &&
-           member->id != node->identity.member_id && !peer_net_is_up(node->peers, member->id);
+           member->id != node->record.member_id && !peer_net_is_up(node->peers, member->id);
 }
 
 static void missing_append(const struct node *node, struct error *text)
@@ -46,7 +46,7 @@ bool node_waiting_describe(const struct node *node, struct error *ret_text)
     uint32_t missing = 0;
     if (node->status.leader != 0 || node_is_read_only(node))
         return false;
-    if (node_is_blank(node) && node_blank_describe(node, ret_text))
+    if ((node_is_blank(node) ? node_blank_describe : node_restore_describe)(node, ret_text))
         return true;
     for (uint32_t i = 0; i < m->member_count; i++) {
         voters += (m->members[i].roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) != 0;

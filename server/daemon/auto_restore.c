@@ -12,6 +12,8 @@
 #include "server/backup/restore/trust.h"
 #include "server/cluster/blank.h"
 #include "server/daemon/staged_restore.h"
+#include "server/lifecycle/switch.h"
+#include "server/node/replica/transition.h"
 
 enum {
     REQUEST_TIMEOUT_MS = 2000,
@@ -34,6 +36,8 @@ struct auto_restore {
     struct observation last;
     uint64_t quiet_ms; /* since when `last` is known to hold; UINT64_MAX: after a failure */
     bool was_live;     /* the archive has changed under observation */
+    uint64_t twin_ms;  /* since when are_writers_blank has held; 0: it does not */
+    struct record_update twin_update;
     uint64_t began_ms; /* of the job */
     uint64_t next_ms;
     uint32_t backoff_ms;
@@ -46,10 +50,11 @@ struct auto_restore {
     char rejecter_url[PEER_URL_BYTES_MAX + 1];
     bool is_staged; /* `last` has been restored, into the staging directory if this is a voter */
     struct recovery_result restored;
-    struct membership archived; /* valid if is_staged */
+    struct membership archived; /* as of the last restore; current if is_staged */
     bool are_all_blank;
     bool are_most_blank; /* of the nodes that this one knows without the archive */
     bool has_observed;
+    bool are_writers_blank; /* all members that the heartbeat names */
     struct observation observed;
     struct error error;
 };
@@ -237,15 +242,35 @@ static bool observe(struct auto_restore *a)
                      "cannot fence that cluster; check the order of --backup-repository");
 }
 
+static bool is_blank_at(struct auto_restore *a, const struct membership *m, uint64_t address)
+{
+    for (const struct membership_member *at = m->members; at < m->members + m->member_count; at++)
+        if (heartbeat_address(at->peer.urls[0]) == address)
+            return member_ask(a, at->name, &at->peer, false, &(uint64_t){ 0 }) == ANSWER_BLANK;
+    return false;
+}
+
+static bool writers_are_blank(struct auto_restore *a)
+{
+    const struct heartbeat *heartbeat = &a->observed.heartbeat;
+    for (size_t i = 0; i < heartbeat->address_count; i++)
+        if (!is_blank_at(a, &a->options.cluster->listed, heartbeat->addresses[i]) &&
+            !is_blank_at(a, &a->archived, heartbeat->addresses[i]))
+            return false;
+    return heartbeat->address_count > 0;
+}
+
 /* The archive is read last, so that it includes whatever the members wrote before they went blank.
  */
 static void check_run(struct io_job *job)
 {
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
     if (!a->is_staged)
-        a->options.daemon->staging->discard(a->options.daemon->flags->member_dir);
+        IGNORE(switch_discard(a->options.daemon->io, a->options.daemon->flags->member_dir),
+               "the next build reports it");
     a->are_all_blank = all_are_blank(a);
     a->has_observed = (a->are_all_blank || a->is_staged) && observe(a);
+    a->are_writers_blank = a->has_observed && a->are_all_blank && writers_are_blank(a);
 }
 
 /* ---- restoring ---- */
@@ -253,9 +278,9 @@ static void check_run(struct io_job *job)
 static void restore_run(struct io_job *job)
 {
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
-    a->is_staged = a->options.daemon->staging->build(
-        a->options.daemon->flags, a->handles[a->last.source], *a->options.cluster_id,
-        &a->options.cluster->own_peer, &a->archived, &a->restored, &a->error);
+    a->is_staged = a->options.daemon->restore(a->options.daemon->flags, a->handles[a->last.source],
+                                              *a->options.cluster_id, &a->options.cluster->own_peer,
+                                              &a->archived, &a->restored, &a->error);
 }
 
 /* An attempt may download a whole base backup, so retries back off exponentially. */
@@ -292,7 +317,8 @@ static void restore_finish(struct auto_restore *a)
               log_number("restored-revision", (uint64_t)a->restored.restored_revision),
               log_number("revision", (uint64_t)a->restored.revision));
     a->is_stopped = true;
-    a->options.daemon->on_restored(a->options.daemon->owner);
+    node_leave(a->options.node, &(struct lifecycle_event){ .kind = EVENT_RESTORED }, EXIT_CODE_IO,
+               "restarting with the restored data");
 }
 
 /* ---- deciding ---- */
@@ -334,10 +360,40 @@ static void liveness_report(const struct auto_restore *a)
 {
     struct error text;
     error_set(&text,
-              a->was_live ? "not restoring while a running cluster writes to %s"
-                          : "waiting until %s has missed its heartbeats",
+              !a->was_live           ? "waiting until %s has missed its heartbeats"
+              : a->are_writers_blank ? "not restoring while %s has heartbeats; checking whether "
+                                       "they come from another installation"
+                                     : "not restoring while a running cluster writes to %s",
               timeline_summarize(&a->last.current).text);
     node_blank_on_restore_status(a->options.node, text.message);
+}
+
+/* Heartbeats that go on for a whole timeout, while every member that they name is blank here, come
+ * from another installation with the same peer URLs. Its next outage must not become a failover.
+ * A pause starts the count again, since the last writes of a dead leader may arrive late. */
+static bool twin_is_proven(struct auto_restore *a)
+{
+    bool is_paused = a->quiet_ms == UINT64_MAX || !may_be_live(a);
+    if (!a->are_writers_blank)
+        a->twin_ms = 0;
+    else if (a->twin_ms == 0 || is_paused)
+        a->twin_ms = io_now_ms(a->options.daemon->io);
+    return a->twin_ms != 0 && a->observed.heartbeat.number > a->last.heartbeat.number &&
+           a->began_ms >= a->twin_ms + a->observed.heartbeat.timeout_ms;
+}
+
+static void twin_edit(struct record_update *update, struct node_record *next)
+{
+    (void)update;
+    next->has_seen_twin = true;
+}
+
+static void twin_done(struct record_update *update, int err)
+{
+    LIST_ENTRY(update, struct auto_restore, twin_update)->is_running = false;
+    if (err != 0) /* the next check tries again */
+        LOG_WARNF("cannot record that another installation uses the archive",
+                  log_text("why", record_strerror(err)));
 }
 
 static void check_done(struct io_job *job)
@@ -345,6 +401,12 @@ static void check_done(struct io_job *job)
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
     if (!job_end(a))
         return;
+    if (twin_is_proven(a)) {
+        a->is_running = true;
+        a->twin_update = (struct record_update){ .edit = twin_edit, .done = twin_done };
+        node_record_update(a->options.node, &a->twin_update);
+        return;
+    }
     observation_record(a);
     if (a->is_staged && a->restored.member_id == 0)
         node_blank_on_restore_status(a->options.node,
@@ -352,7 +414,7 @@ static void check_done(struct io_job *job)
                                      "waits for the voters to restore the cluster");
     else if (!a->are_all_blank || !a->has_observed)
         node_blank_on_restore_status(a->options.node, a->error.message);
-    else if (may_be_live(a) && (a->is_staged || a->was_live || !a->are_most_blank))
+    else if (may_be_live(a) && (a->archived.member_count > 0 || !a->are_most_blank))
         liveness_report(a);
     else if (a->is_staged)
         restore_finish(a);
@@ -366,8 +428,18 @@ static void auto_restore_turn_end(void *self)
 {
     struct auto_restore *a = self;
     struct io *io = a->options.daemon->io;
-    if (a->is_stopped || a->is_running || !node_blank_may_restore(a->options.node))
+    if (a->is_stopped || a->is_running || node_is_leaving(a->options.node) ||
+        !node_blank_may_restore(a->options.node))
         return;
+    if (node_record_of(a->options.node)->has_seen_twin) {
+        node_blank_on_restore_status(
+            a->options.node,
+            "never restoring, because a running cluster writes to the archive, or did, from "
+            "another "
+            "installation with the same peer URLs. Use another repository or, to take over from "
+            "that cluster, run `holdfastctl restore` for each member");
+        return;
+    }
     if (error_is_set(a->options.doubt)) {
         struct error text;
         error_set(&text,

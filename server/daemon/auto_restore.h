@@ -1,4 +1,4 @@
-/* auto_restore.h: --restore-if-empty, which restores a cluster that has lost all of its disks.
+/* auto_restore.h: --if-empty=restore, which restores a cluster that has lost all of its disks.
  *
  * Each node that is empty, and whose first repository has the cluster's history, works on its own,
  * even if it has been told to join or has begun to:
@@ -10,7 +10,7 @@
  *   3. It waits until, in a single round, step 1 still holds and every archived member responds
  *      that it has no data and was not removed, and the archive has not changed for the heartbeat
  *      timeout.
- *   4. The daemon's owner closes the daemon, installs the staging directory, and opens another.
+ *   4. It restarts with the staging directory (EVENT_RESTORED).
  * If the archive changes, the staging directory is discarded, and the next one is only built once
  * the timeline is no longer live. Since no voter is left to extend the archive, all members restore
  * the same point. They then form a cluster like any restored one, though a majority is enough. It

@@ -27,7 +27,7 @@ bool backup_keys_load(struct backup_keys *keys, const struct options *flags, str
     else if (!writes && !reads)
         error_set(error, "--backup-keys requires --backup-repository or --witness");
     else if (keys->identity_count > 0 && !reads && !flags->force_new_cluster &&
-             !flags->restore_if_empty)
+             flags->if_empty != IF_EMPTY_RESTORE)
         error_set(error,
                   "%.200s contains a key that decrypts the backup; members need only the file that "
                   "`holdfastctl backup init` creates for them",
@@ -48,10 +48,10 @@ bool backup_keys_load(struct backup_keys *keys, const struct options *flags, str
                   "%.200s lacks the keys that encrypt and sign the backup; use the file that "
                   "`holdfastctl backup init` creates for members",
                   path);
-    else if (flags->restore_if_empty && !can_decrypt(keys))
+    else if (flags->if_empty == IF_EMPTY_RESTORE && !can_decrypt(keys))
         error_set(
             error,
-            "%.200s lacks a key that decrypts the backup, which --restore-if-empty needs; use "
+            "%.200s lacks a key that decrypts the backup, which --if-empty=restore needs; use "
             "the file from `holdfastctl backup init --standby-keys`",
             path);
     else if (!keys_can_verify(keys))

@@ -1,7 +1,7 @@
 /* backup_keys.h: loads --backup-keys and checks that it has the keys that the node's role needs.
  *
  *   member    the encryption and signing keys; it cannot read what it has written, unless it
- *             is given a decryption key for --force-new-cluster or --restore-if-empty
+ *             is given a decryption key for --force-new-cluster or --if-empty=restore
  *   fork      the recovery key, which decrypts the backup and verifies its signatures
  *   standby   both: it reads the archive, signs its promotion claim, and writes once promoted
  *

@@ -9,6 +9,7 @@
 #include "server/backup/format/marker.h"
 #include "server/backup/format/timelines.h"
 #include "server/cluster/blank.h"
+#include "server/node/replica/transition.h"
 
 enum { RETRY_MS = 500, FIRST_WARNING_MS = 3000, WARNING_INTERVAL_MS = 60000 };
 
@@ -18,7 +19,9 @@ static void warn(struct blank_check *c, const char *why)
                   ? "waiting for the backup repository: a blank member cannot bootstrap the "
                     "cluster until "
                     "it knows that the repository has no history of it"
-                  : "--restore-if-empty cannot read the backup repository yet",
+              : c->restored_revision != 0
+                  ? "this restored member cannot read the backup repository yet"
+                  : "--if-empty=restore cannot read the backup repository yet",
               log_text("why", why));
     c->warn_ms = io_now_ms(c->job.options.io) + WARNING_INTERVAL_MS;
 }
@@ -151,9 +154,27 @@ static bool cluster_look(struct blank_check *c, uint64_t cluster_id)
     return true;
 }
 
+/* Finds the timeline of a cluster that was restored from the same state, which is known by its last
+ * entry or, for a snapshot, by its revision. */
+static bool restore_look(struct blank_check *c)
+{
+    struct timeline_head head;
+    const struct timeline_record *t = &head.current;
+    if (!timelines_head(c->job.repository, c->cluster_id, &head, &c->job.error))
+        return false;
+    bool is_same = t->parent_index != 0
+                       ? t->parent_index == c->restored.index && t->parent_term == c->restored.term
+                       : t->first_revision == c->restored_revision;
+    if (t->number > 0 && t->reason == EPOCH_RESTORE && is_same)
+        c->current = (struct peer_history){ t->history, t->number };
+    return true;
+}
+
 static bool look_run(struct repository_job *job)
 {
     struct blank_check *c = LIST_ENTRY(job, struct blank_check, job);
+    if (c->restored_revision != 0)
+        return restore_look(c);
     error_clear(&c->doubt);
     c->unrelated_id = 0;
     if (!cluster_look(c, c->cluster_id) ||
@@ -210,6 +231,10 @@ void blank_check_open(struct blank_check *c, struct node *node,
                                                  : node_status(node).cluster_id,
                                .initial = initial,
                                .warn_ms = io_now_ms(options->io) + FIRST_WARNING_MS };
+    if (node_record_of(node)->state == STATE_RESTORED) {
+        c->restored = node_succession(node)->fork;
+        c->restored_revision = node_machine_state(node)->revision;
+    }
     repository_job_init(&c->job, options);
 }
 

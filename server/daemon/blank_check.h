@@ -22,6 +22,8 @@ struct blank_check {
     uint64_t cluster_id;
     const struct initial_cluster *initial; /* borrowed and constant, so the job may read it */
     uint64_t warn_ms;                      /* when to report again that it is still waiting */
+    int64_t restored_revision; /* 0: the node is not a restored one that has yet to form */
+    struct raft_pos restored;
     /* Owned by the job while it runs. */
     struct peer_history current;
     uint64_t current_cluster_id; /* under which `current` is archived */

@@ -16,7 +16,6 @@
 #include "server/daemon/initial_cluster.h"
 #include "server/daemon/join.h"
 #include "server/daemon/listeners.h"
-#include "server/daemon/modules.h"
 #include "server/daemon/role_options.h"
 #include "server/daemon/tls_setup.h"
 #include "server/daemon/unsafe.h"
@@ -25,8 +24,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/checksum.h"
 #include "base/log.h"
+#include "server/daemon/node_settings.h"
 #include "storage/disk/layout.h"
 
 enum {
@@ -64,7 +63,6 @@ enum component_id {
 struct daemon {
     struct component components[COMPONENT_COUNT];
     struct daemon_options options;
-    struct role role;
     struct start_mode start;
     struct initial_cluster cluster;
     struct join join;
@@ -118,9 +116,8 @@ static enum exit_code read_addresses(struct daemon *d, struct error *error)
 static enum exit_code read_cluster(struct daemon *d, struct error *error)
 {
     const struct options *o = d->options.flags;
-    d->role = role_load(d->options.io, o->member_dir);
-    if (!role_options_lacks_source(&d->role, o))
-        return initial_cluster_read(&d->cluster, &d->options, &d->role, error);
+    if (!role_options_lacks_source(d->options.record, o))
+        return initial_cluster_read(&d->cluster, &d->options, error);
     error_set(error, "the data directory belongs to a standby; add --standby-of, or use "
                      "--force-new-cluster to start a single-member cluster from its data");
     return EXIT_CODE_USAGE;
@@ -128,25 +125,15 @@ static enum exit_code read_cluster(struct daemon *d, struct error *error)
 
 /* ---- node ---- */
 
-static uint64_t journal_segment_bytes(const struct daemon *d)
-{
-    /* An entry never spans two batches, and a segment should hold several batches. */
-    uint64_t wanted = 4 * d->options.flags->max_request_bytes;
-    uint64_t segment = d->options.sizes.journal_segment_bytes;
-    while (segment < wanted)
-        segment *= 2;
-    return segment;
-}
-
 /* Sets the member's identity, as given by the flags or by the cluster that added it. */
 static void set_identity(const struct daemon *d, struct node_options *options)
 {
-    const struct daemon_join *join = d->options.join;
+    const struct assignment *join = &d->options.record->assigned;
     const struct membership_member *self = membership_by_name(d->cluster.members, options->name);
     options->peer_urls = d->cluster.alone.members[0].peer.urls;
     options->peer_url_count = d->cluster.alone.members[0].peer.count;
     options->own_peer = &d->cluster.own_peer;
-    if (join) {
+    if (d->options.record->state == STATE_ADMITTED) {
         options->initial_cluster_id = join->cluster_id;
         options->initial_member_id = join->member_id;
         options->initial_history = join->history;
@@ -160,71 +147,15 @@ static void set_identity(const struct daemon *d, struct node_options *options)
 
 static struct node_options node_options_of(const struct daemon *d)
 {
-    const struct options *o = d->options.flags;
-    const struct daemon_sizes *sizes = &d->options.sizes;
-    struct node_options options = {
-        .io = d->options.io,
-        .modules = daemon_modules,
-        .data_dir = o->member_dir,
-        .store_path = d->store_path,
-        .encryption = d->options.encryption,
-        .name = o->name,
-        .server_version = HOLDFAST_VERSION,
-        .initial = d->cluster.members,
-        .client_urls = o->advertise_client_urls.texts,
-        .client_url_count = o->advertise_client_urls.count,
-        .peer_addrs = d->listeners.peer,
-        .peer_filter = tls_filter(d->tls_setup.members),
-        .peer_addr_count = o->listen_peer_urls.count,
-        .is_new_cluster = strcmp(o->initial_cluster_state, "new") == 0 && !options_discovers(o),
-        .heartbeat_ms = (uint32_t)o->heartbeat_interval_ms,
-        .election_timeout_ms = (uint32_t)o->election_timeout_ms,
-        .pre_vote = o->pre_vote,
-        .request_bytes_max = (uint32_t)o->max_request_bytes,
-        .requests_max = sizes->requests_max,
-        .peer_unidentified_max = sizes->peer_unidentified_max,
-        .quota_bytes = o->quota_bytes,
-        .lease_checkpoint_ms = sizes->lease_checkpoint_ms,
-        .window_entries_max = sizes->window_entries_max,
-        .window_bytes_keep = sizes->window_bytes_keep,
-        .store_dirty_bytes_max = sizes->store_dirty_bytes_max,
-        .compact_rows_max = sizes->compact_rows_max,
-        .memtable_bytes_max = sizes->memtable_bytes_max,
-        .unflushed_bytes_max = sizes->unflushed_bytes_max,
-        .slices = sizes->slices,
-        .log_keep_entries = o->snapshot_catchup_entries,
-        .journal_segment_bytes = journal_segment_bytes(d),
-        .journal_segment_count_max = sizes->journal_segment_count_max,
-        .map_bytes = sizes->map_bytes,
-        .log_retain_entries_max = sizes->log_retain_factor * o->snapshot_count,
-        .log_retain_bytes_max = sizes->log_retain_bytes_max,
-        .repl_slots = archives_slots,
-        .repl_slot_count = o->backup_repositories.count,
-        .repl_slot_bytes_max = sizes->log_archive_bytes_max,
-        .snapshot_bytes_per_s = sizes->snapshot_bytes_per_s,
-        .snapshot_chunk_bytes = sizes->snapshot_chunk_bytes,
-        .views_max = sizes->views_max,
-        .zone = o->zone,
-        .leader_priority = (uint32_t)o->leader_priority,
-        .start = d->start,
-        .start_over = o->start_over,
-        .has_repository = o->backup_repositories.count > 0,
-        .has_witness = o->witness[0] != '\0',
-        .listed_id = d->cluster.native_id,
-        .token_hash = checksum(slice_of_text(o->initial_cluster_token), 0),
-        .may_restore = d->cluster.may_restore,
-        .only_joins = d->cluster.only_joins,
-        .bootstraps_with_majority = o->bootstrap_with_majority,
-        .root_password_hash = o->root_password_hash,
-        .auto_join = o->auto_join,
-        .auto_replace = o->auto_replace,
-        .replace_after_ms = o->replace_after_ms,
-        .scrub_interval_ms = o->scrub_interval_ms,
-        .learners_max = (uint32_t)o->max_learners,
-        .on_fatal = d->options.on_fatal,
-        .on_serving = d->options.on_serving,
-        .owner = d->options.owner,
-    };
+    struct node_options options = node_settings_of(&d->options);
+    options.store_path = d->store_path;
+    options.initial = d->cluster.members;
+    options.peer_addrs = d->listeners.peer;
+    options.peer_filter = tls_filter(d->tls_setup.members);
+    options.start = d->start;
+    options.listed_id = d->cluster.native_id;
+    options.may_restore = d->cluster.may_restore;
+    options.only_joins = d->cluster.only_joins;
     set_identity(d, &options);
     return options;
 }
@@ -276,22 +207,20 @@ static enum exit_code open_node(struct daemon *d, struct error *error)
     enum exit_code code = set_store_path(d, error);
     if (code != EXIT_CODE_OK)
         return code;
-    d->start = role_options_start_mode(&d->role, d->options.flags, d->cluster.members,
-                                       d->options.join != NULL);
+    d->start = role_options_start_mode(d->options.record, d->options.flags, d->cluster.members);
     struct node_options options = node_options_of(d);
     disk_space_prepare(d->options.io, options.data_dir, d->options.disk_space);
     code = node_open(&d->node, &options, error);
     if (d->node)
         add(d, COMPONENT_NODE, &node_component, d);
-    if (d->start.kind != START_STANDBY)
+    if (d->start.kind != START_STANDBY || code != EXIT_CODE_OK)
         return code;
-    if (code == EXIT_CODE_OK)
-        return role_options_check_cluster(d->options.flags, node_status(d->node).cluster_id, error);
-    if (code != EXIT_CODE_CORRUPT)
-        return code;
-    LOG_WARNF("cannot open the standby's data", log_text("why", error->message));
-    error_set(error, "the standby's data is damaged; restarting with a new copy");
-    return EXIT_CODE_DIVERGED; /* a standby has no leader to repair it */
+    return role_options_check_cluster(d->options.flags, node_status(d->node).cluster_id, error);
+}
+
+bool daemon_needs_copy(const struct daemon *d, enum exit_code code)
+{
+    return code == EXIT_CODE_CORRUPT && d->start.kind == START_STANDBY;
 }
 
 /* ---- services ---- */
@@ -439,10 +368,10 @@ static bool open_role_manager(struct daemon *d)
         .open = d->options.open_repository,
         .restart = d->options.on_fatal,
         .copy = d->options.copy,
-        .rejoin = d->options.rejoin,
         .owner = d->options.owner,
     };
-    struct role_manager *manager = role_manager_open(&config, d->start.kind, &d->role);
+    struct role_manager *manager =
+        role_manager_open(&config, d->start.kind, &d->options.record->promotion);
     if (!add(d, COMPONENT_ROLE_MANAGER, &role_manager_component, manager))
         return false;
     d->monitor.standby = d->services.api.options.standby = role_manager_standby(manager);
@@ -461,7 +390,8 @@ static bool open_roll_forward(struct daemon *d)
         .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .open = d->options.open_repository,
     };
-    if (d->start.rolls_forward && d->backup_keys.identity_count > 0 && !flags->restore_if_empty)
+    if (d->start.rolls_forward && d->backup_keys.identity_count > 0 &&
+        flags->if_empty != IF_EMPTY_RESTORE)
         LOG_WARNF("--backup-keys contains a key that decrypts the backup; return to the members' "
                   "keys once this member is the only one");
     return !d->start.rolls_forward || !node_status(d->node).new_cluster_due ||
@@ -545,6 +475,7 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         .watch_waiting_bytes = d->options.sizes.watch_waiting_bytes,
         .watch_notify_ms = d->options.flags->watch_notify_ms,
         .client_cert_auth = d->options.flags->client_tls.client_cert_auth,
+        .accepts_any_peer = unsafe_accepts_any_peer(d->options.flags, d->listeners.peer),
         .jwt = d->jwt,
         .token_ttl_ms = 1000 * d->options.flags->auth_token_ttl_s,
         .bcrypt_cost = (uint32_t)d->options.flags->bcrypt_cost,

@@ -16,6 +16,7 @@
 #include "server/backup/archiver/archive.h"
 #include "server/backup/standby/role.h"
 #include "server/daemon/options.h"
+#include "server/daemon/staged_restore.h"
 #include "server/monitor/endpoints.h"
 #include "server/node/node.h"
 
@@ -56,37 +57,23 @@ struct daemon_sizes {
 
 struct daemon_sizes daemon_sizes_default(void);
 
-/* The identity of a member that was added to a cluster and starts with an empty disk. */
-struct daemon_join {
-    uint64_t cluster_id;
-    uint64_t member_id;
-    uint64_t history; /* 0: unknown */
-};
-
-struct staged_restore_ops;
-
 struct daemon_options {
     struct io *io;                          /* borrowed, like all pointers below */
     const struct options *flags;            /* as parsed */
     const char *store_path;                 /* NULL: in the member directory */
     const char *control_socket;             /* path of the control socket; NULL: none */
     const struct operator_keys *encryption; /* at rest; used only during open; NULL: none */
-    const struct daemon_join *join;         /* if set, replaces --initial-cluster */
+    const struct node_record *record;       /* from lifecycle_start */
     struct daemon_sizes sizes;
     const struct loop_counters *loop;           /* for metrics; may be NULL */
     int64_t (*disk_space)(const char *path);    /* see disk_space.h; NULL: not measured */
     uint64_t (*old_data)(const char *data_dir); /* old_data_bytes; NULL: not measured */
     repository_open_fn *open_repository;        /* for --backup-repository */
     promotion_request_fn *send_request;         /* sends a join query */
-    const struct staged_restore_ops *staging;   /* for --restore-if-empty */
-    standby_copy_fn *copy;                      /* rebuilds a standby's data; may be NULL */
-    standby_rejoin_fn *rejoin; /* turns a standby into a blank member; may be NULL */
+    staged_restore_fn *restore;                 /* for --if-empty=restore */
+    standby_copy_fn *copy;                      /* rebuilds a standby's data */
     void (*on_fatal)(void *owner, enum exit_code code, const char *text);
     void (*on_serving)(void *owner);
-    /* The blank node has obtained an identity, which is borrowed for the call (join.h). */
-    void (*on_joined)(void *owner, const struct daemon_join *join);
-    /* --restore-if-empty has data that is ready to be installed (auto_restore.h). */
-    void (*on_restored)(void *owner);
     /* Must end the process. Runs instead of daemon_close's callback if all that remains is a hung
      * repository job. NULL: the job is waited for. */
     void (*on_abandoned)(void *owner);
@@ -98,6 +85,10 @@ struct daemon;
 /* Blocks. Even on failure, a non-NULL *ret_daemon must be closed with daemon_close. */
 enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_options *options,
                            struct error *error) MUST_USE;
+
+/* Whether daemon_open has failed because a standby's data is damaged. It has no leader to repair
+ * it, and needs a new copy. */
+bool daemon_needs_copy(const struct daemon *d, enum exit_code code);
 
 /* Call at the end of each turn of the loop. After daemon_close, this may free the daemon. */
 void daemon_turn_end(struct daemon *d);

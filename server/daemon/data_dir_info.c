@@ -8,13 +8,12 @@
 #include "command.pb-c.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
+#include "server/lifecycle/record.h"
 #include "server/machine/succession.h"
 #include "server/members/bootstrap.h"
 #include "server/members/epoch.h"
 #include "server/members/membership_change.h"
-#include "storage/disk/identity.h"
 #include "storage/disk/repair_marker.h"
-#include "storage/disk/role.h"
 #include "storage/journal/journal.h"
 #include "storage/store/peek.h"
 
@@ -91,17 +90,17 @@ static void track_log(struct data_dir_info *s, const struct journal_recovery *re
 }
 
 static void read_journal(struct data_dir_info *s, struct io *io, int fd,
-                         const struct identity *identity, const struct cipher_keys *keys)
+                         const struct node_record *record, const struct cipher_keys *keys)
 {
     struct journal_options options = {
         .io = io,
         .dir_fd = fd,
         .segment_bytes = SEGMENT_BYTES,
         .segment_count_max = SEGMENTS_MAX,
-        .cluster_id = identity->cluster_id,
-        .incarnation = slice_of(identity->incarnation, INCARNATION_BYTES),
+        .cluster_id = record->cluster_id,
+        .incarnation = slice_of(record->incarnation, INCARNATION_BYTES),
         .keys = keys->count > 0 ? keys : NULL,
-        .must_exist = identity->formed,
+        .must_exist = record_is_formed(record),
     };
     struct journal_recovery recovery;
     enum journal_err err = journal_peek(&options, s->last, &recovery);
@@ -166,40 +165,40 @@ static bool read_keys(struct data_dir_info *s, struct io *io, int fd,
 }
 
 static void read_directory(struct data_dir_info *s, struct io *io, int fd,
-                           struct identity *identity, const struct operator_keys *master)
+                           struct node_record *record, const struct operator_keys *master)
 {
     struct cipher_keys keys = { 0 };
     struct repair_marker marker;
-    enum identity_err err = identity_load(io, fd, identity);
-    if (err != IDENTITY_OK) {
-        refuse(s, identity_strerror(err), "");
+    int err = record_load(io, fd, record);
+    if (err != 0) {
+        refuse(s, err == -ENOENT ? "the data directory is empty" : record_strerror(err), "");
         return;
     }
-    s->cluster_id = s->log.cluster_id = identity->cluster_id;
-    s->member_id = identity->member_id;
-    if (!identity->joined)
+    s->cluster_id = s->log.cluster_id = record->cluster_id;
+    s->member_id = record->member_id;
+    if (!record_has_joined(record))
         s->initial_voters = bootstrap_voter_count(
-            slice_of(identity->bootstrap, identity->bootstrap_bytes), identity->member_id);
+            slice_of(record->bootstrap, record->bootstrap_bytes), record->member_id);
     if (repair_marker_load(io, fd, &marker) != REPAIR_MARKER_OK || marker.state != REPAIR_NONE) {
         refuse(s, "it is damaged and awaiting repair from other members", "");
         return;
     }
-    if (!identity->formed && role_load_at(io, fd).kind == ROLE_MEMBER) {
+    if (record_is_blank(record) || record->state == STATE_RESTORED) {
         refuse(s, "it is blank, or was restored and has not been part of a cluster since",
                "start all of its initial members, or restore again with fewer of them");
         return;
     }
-    if (!read_keys(s, io, fd, master, identity->keys_id, &keys))
+    if (!read_keys(s, io, fd, master, record->keys_id, &keys))
         return;
     read_store(s, io, &keys);
     if (!error_is_set(&s->why))
-        read_journal(s, io, fd, identity, &keys);
+        read_journal(s, io, fd, record, &keys);
 }
 
 void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
                       const struct operator_keys *master)
 {
-    static struct identity identity; /* 64 KiB */
+    static struct node_record record;
     *s = (struct data_dir_info){ .dir = dir };
     membership_init(&s->members);
     arena_init(&s->arena, ARENA_BYTES_MAX);
@@ -207,7 +206,6 @@ void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
     int fd = layout_find_member_dir(dir, s->member_dir, &ignored)
                  ? io->ops->dir_open(io, AT_FDCWD, s->member_dir, 0)
                  : -ENAMETOOLONG;
-    int lock_fd;
     if (fd < 0) {
         refuse(s, "it cannot be opened", strerror(-fd));
         return;
@@ -218,13 +216,16 @@ void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
         io->ops->file_close(io, fd);
         return;
     }
-    enum identity_err err = identity_lock(io, fd, &lock_fd);
-    if (err == IDENTITY_OK) {
-        read_directory(s, io, fd, &identity, master);
+    int lock_fd = io->ops->file_lock(io, fd, LAYOUT_LOCK_FILE);
+    if (lock_fd >= 0) {
+        read_directory(s, io, fd, &record, master);
         io->ops->file_close(io, lock_fd);
     } else {
-        s->is_inaccessible = err == IDENTITY_E_LOCKED;
-        refuse(s, identity_strerror(err), s->is_inaccessible ? "stop it first" : "");
+        s->is_inaccessible = lock_fd == -EWOULDBLOCK;
+        refuse(s,
+               s->is_inaccessible ? "the data directory is in use by another process"
+                                  : "it cannot be locked",
+               s->is_inaccessible ? "stop it first" : strerror(-lock_fd));
     }
     io->ops->file_close(io, fd);
 }

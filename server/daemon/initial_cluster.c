@@ -45,10 +45,8 @@ static enum exit_code read_alone(struct initial_cluster *c, const struct options
     return cluster_error(err, &cause, error);
 }
 
-/* A directory that has native IDs keeps them. One from an earlier build has not recorded its
- * initial members, and a promoted standby derives its ID at every start. */
-static enum membership_err ids_choose(struct initial_cluster *c,
-                                      const struct daemon_options *options, const struct role *role,
+/* Promoted standbys take native IDs, which they derive at every start. */
+static enum membership_err ids_choose(struct initial_cluster *c, const struct node_record *r,
                                       const char *token)
 {
     struct membership native;
@@ -56,10 +54,7 @@ static enum membership_err ids_choose(struct initial_cluster *c,
     enum membership_err err = membership_copy_native(&native, &c->listed, token);
     c->native_id = membership_native_cluster_id(&native);
     c->listed_id = membership_cluster_id(&c->listed);
-    if (err == MEMBERSHIP_OK &&
-        (role->kind == ROLE_INITIAL_MEMBER ||
-         membership_by_id(&native,
-                          join_stored_member_id(options->io, options->flags->member_dir)))) {
+    if (err == MEMBERSHIP_OK && r->state == STATE_PROMOTED) {
         c->listed_id = c->native_id;
         err = membership_copy(&c->listed, &native);
     }
@@ -69,7 +64,7 @@ static enum membership_err ids_choose(struct initial_cluster *c,
 
 /* Leaves the list empty if discovery fails but the data directory has the members. */
 static enum exit_code read_listed(struct initial_cluster *c, const struct daemon_options *options,
-                                  const struct role *role, struct error *error)
+                                  struct error *error)
 {
     const struct options *o = options->flags;
     struct error cause = { 0 };
@@ -79,7 +74,7 @@ static enum exit_code read_listed(struct initial_cluster *c, const struct daemon
     if (options_discovers(o)) {
         bool is_dns = o->discovery_srv[0] != '\0';
         if (!(is_dns ? discovery_initial_cluster : discovery_service_read)(o, found, error)) {
-            if (!options->join && !join_has_data(options->io, o->member_dir))
+            if (options->record->state == STATE_EMPTY)
                 return EXIT_CODE_FAILURE;
             LOG_WARNF(
                 "cannot discover the initial cluster: using the members in the data directory",
@@ -91,10 +86,10 @@ static enum exit_code read_listed(struct initial_cluster *c, const struct daemon
                   log_text("initial-cluster", found));
         text = found;
     }
-    role_options_token(role, o, token);
+    role_options_token(options->record, o, token);
     enum membership_err err = membership_parse_initial(&c->listed, text, token, &cause);
     if (err == MEMBERSHIP_OK)
-        err = ids_choose(c, options, role, token);
+        err = ids_choose(c, options->record, token);
     return cluster_error(err, &cause, error);
 }
 
@@ -114,13 +109,14 @@ static void urls_collect(struct initial_cluster *c, const struct options *o)
 }
 
 enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daemon_options *options,
-                                    const struct role *role, struct error *error)
+                                    struct error *error)
 {
     const struct options *o = options->flags;
     struct error cause = { 0 };
+    enum node_state state = options->record->state;
     /* A standby's group is not recorded, and always comes from the flags. */
-    bool is_initialised = role->kind == ROLE_MEMBER && join_has_data(options->io, o->member_dir);
-    enum exit_code code = read_listed(c, options, role, error);
+    bool is_initialised = state != STATE_EMPTY && state != STATE_STANDBY && state != STATE_PROMOTED;
+    enum exit_code code = read_listed(c, options, error);
     if (code != EXIT_CODE_OK && is_initialised) {
         LOG_WARNF("ignoring a bootstrap flag that would not work on an empty data directory",
                   log_text("why", error->message));
@@ -136,28 +132,24 @@ enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daem
         c->address_ids[i + 1] =
             membership_member_id(&c->listed.members[i].peer, o->initial_cluster_token, 0);
     bool is_listed = membership_by_name(&c->listed, o->name) != NULL;
-    if (o->strict_initial_cluster && !is_listed && !is_initialised) {
-        error_set(error,
-                  "--initial-cluster does not list %s, as --strict-initial-cluster requires: add "
-                  "it to the list of every member (with the Helm chart, raise `replicas`)",
-                  o->name);
-        return EXIT_CODE_USAGE;
-    }
-    bool is_outsider =
-        c->listed.member_count > 0 && !is_listed && (o->auto_join || join_has_endpoints(o));
+    bool is_outsider = c->listed.member_count > 0 && !is_listed && join_has_endpoints(o);
+    if (o->if_empty >= IF_EMPTY_JOIN && state == STATE_EMPTY && !is_listed && !is_outsider)
+        return FAIL(error, EXIT_CODE_USAGE,
+                    "--initial-cluster does not list %s: add it to the list of every member (with "
+                    "the Helm chart, raise `replicas`), or use --join",
+                    o->name);
     bool is_existing = strcmp(o->initial_cluster_state, "existing") == 0;
-    former_peers_load(options->io, o->member_dir, &c->former);
-    c->only_joins = !options->join &&
-                    (is_outsider || is_existing || join_has_endpoints(o) || c->former.exists) &&
-                    !join_has_data(options->io, o->member_dir);
+    c->former = options->record->former;
+    c->only_joins =
+        state == STATE_EMPTY && (is_existing || join_has_endpoints(o) || c->former.exists);
     c->members = c->only_joins ? &c->alone : &c->listed;
     urls_collect(c, o);
     /* With --force-new-cluster, each restored member would become a cluster of its own. */
-    c->may_restore = o->restore_if_empty && !o->force_new_cluster;
-    if (options->join || is_initialised || is_outsider || c->listed.member_count == 0)
+    c->may_restore = o->if_empty == IF_EMPTY_RESTORE && !o->force_new_cluster;
+    if (is_initialised || is_outsider || c->listed.member_count == 0)
         return EXIT_CODE_OK;
     if (c->only_joins && !join_has_endpoints(o) && c->listed.member_count == 1 &&
-        c->former.count == 0) {
+        !c->former.exists) {
         error_set(error, "cannot join the cluster: --initial-cluster lists no other member; add "
                          "them, or use --join");
         return EXIT_CODE_USAGE;

@@ -8,8 +8,6 @@
 #define SERVER_DAEMON_INITIAL_CLUSTER_H
 
 #include "server/daemon/daemon.h"
-#include "server/daemon/former_peers.h"
-#include "storage/disk/role.h"
 
 struct initial_cluster {
     struct membership
@@ -22,14 +20,14 @@ struct initial_cluster {
     uint64_t native_id;
     /* Hashes of the token with this node's peer URLs, and with each listed member's; then 0. */
     uint64_t address_ids[RAFT_MEMBERS_MAX + 2];
-    struct former_peers former;
+    struct former_cluster former;
     /* This node's peer URLs, as the cluster records them: the list may spell them differently. */
     struct membership_urls own_peer;
     /* The peer URLs that it knows apart from the list: --join, --spare and `former`. */
     const char *contacts[2 * OPTIONS_URLS_MAX + RAFT_MEMBERS_MAX];
     uint32_t contact_count;
     bool only_joins;  /* the node is blank, and must not bootstrap */
-    bool may_restore; /* --restore-if-empty applies */
+    bool may_restore; /* --if-empty=restore applies */
     /* The initial members, or a standby's group. `alone` if only_joins, else `listed`. */
     const struct membership *members;
 };
@@ -38,6 +36,6 @@ void initial_cluster_init(struct initial_cluster *c);
 void initial_cluster_done(struct initial_cluster *c);
 
 enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daemon_options *options,
-                                    const struct role *role, struct error *error) MUST_USE;
+                                    struct error *error) MUST_USE;
 
 #endif

@@ -1,16 +1,13 @@
 #include "server/daemon/join.h"
 
-#include <fcntl.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/log.h"
-#include "server/backup/restore/directory.h"
 #include "server/cluster/blank.h"
-#include "storage/disk/identity.h"
-#include "storage/disk/layout.h"
+#include "server/cluster/move.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/transition.h"
 
 enum {
     TIMEOUT_MS = 5000,
@@ -18,74 +15,6 @@ enum {
     FAST_ROUNDS = 100, /* then the cluster is down or has no use for this node, which may last */
     SLOW_RETRY_MS = 1000,
 };
-
-/* ---- the data directory ---- */
-
-/* *ret_identity is valid until the next call. */
-static enum identity_err identity_read(struct io *io, const char *member_dir,
-                                       const struct identity **ret_identity)
-{
-    static struct identity identity; /* 64 KiB */
-    *ret_identity = &identity;
-    int fd = io->ops->dir_open(io, AT_FDCWD, member_dir, 0);
-    if (fd < 0)
-        return IDENTITY_E_ABSENT;
-    enum identity_err err = identity_load(io, fd, &identity);
-    io->ops->file_close(io, fd);
-    return err;
-}
-
-bool join_has_data(struct io *io, const char *member_dir)
-{
-    const struct identity *identity;
-    enum identity_err err = identity_read(io, member_dir, &identity);
-    return err == IDENTITY_OK ? !identity_is_unused(identity) : err != IDENTITY_E_ABSENT;
-}
-
-uint64_t join_stored_member_id(struct io *io, const char *member_dir)
-{
-    const struct identity *identity;
-    return identity_read(io, member_dir, &identity) == IDENTITY_OK ? identity->member_id : 0;
-}
-
-static bool path_in(const char *member_dir, const char *name, char path[PATH_MAX])
-{
-    int size = snprintf(path, PATH_MAX, "%s/%s", member_dir, name);
-    return size > 0 && size < PATH_MAX;
-}
-
-static bool has_file(const char *member_dir, const char *name)
-{
-    char path[PATH_MAX];
-    return path_in(member_dir, name, path) && access(path, F_OK) == 0;
-}
-
-enum exit_code join_prepare_directory(struct io *io, const char *member_dir, struct error *error)
-{
-    int err = former_peers_recover(io, member_dir);
-    if (err != 0)
-        return FAIL(error, EXIT_CODE_IO, "cannot rename %.200s.holdfast-rejoin to %.200s: %s",
-                    member_dir, member_dir, strerror(-err));
-    if (layout_has_etcd_data(member_dir) && layout_has_own_data(member_dir))
-        return FAIL(error, EXIT_CODE_FOREIGN_DATA,
-                    "%.200s has both etcd's and Holdfast's files, and either may be newer; move "
-                    "away either wal and snap, or everything else",
-                    member_dir);
-    if (layout_has_only_store(member_dir))
-        return FAIL(error, EXIT_CODE_FOREIGN_DATA,
-                    "%.200s has snap/db, but no identity and no journal; move that file away, and "
-                    "restore it with `holdfastctl snapshot restore --skip-hash-check`",
-                    member_dir);
-    err = directory_drop_leftovers(io, member_dir);
-    if (err != 0)
-        return FAIL(error, EXIT_CODE_IO, "cannot prepare the restored data in %.200s: %s",
-                    member_dir, strerror(-err));
-    directory_clear_if_unused(io, member_dir);
-    char path[PATH_MAX];
-    if (!has_file(member_dir, "identity") && path_in(member_dir, LAYOUT_STORE_DIR, path))
-        IGNORE(rmdir(path) != 0, "only an empty one, made by a script, must not count as a store");
-    return layout_upgrade_store(io, member_dir, error) ? EXIT_CODE_OK : EXIT_CODE_IO;
-}
 
 /* Only a warning, since the flag may be left from before a restore or a forced restart, and the
  * data may be the only copy. Its URLs are not asked: they may be down, or reused by now. */
@@ -108,12 +37,12 @@ bool join_has_endpoints(const struct options *flags)
     return flags->join.count > 0 || flags->spare.count > 0;
 }
 
-static enum peer_join_kind kind_of(const struct options *flags)
+static enum peer_join_kind kind_of(const struct options *flags, const struct former_cluster *former)
 {
-    if (flags->spare.count > 0 &&
-        (flags->join.count == 0 || has_file(flags->member_dir, JOIN_SPARE_FILE)))
+    if (flags->spare.count > 0 && (flags->join.count == 0 || former->removed_id != 0))
         return PEER_JOIN_SPARE;
-    return flags->join.count > 0 || flags->auto_join ? PEER_JOIN_ADD : PEER_JOIN_EXISTING;
+    return flags->join.count > 0 || flags->if_empty >= IF_EMPTY_JOIN ? PEER_JOIN_ADD
+                                                                     : PEER_JOIN_EXISTING;
 }
 
 /* The URLs of --join or --spare. */
@@ -145,8 +74,11 @@ static const char *configured_url(const struct join *j, uint32_t round)
  * in the flags may all be gone. */
 static const char *next_url(const struct join *j)
 {
+    const struct membership *m = node_config_current(j->node);
+    if (j->query.moving_id != 0)
+        return m->member_count > 0 ? m->members[j->round % m->member_count].peer.urls[0] : NULL;
     const char *heard = node_blank_peer_url(j->node);
-    const struct former_peers *former = &j->cluster->former;
+    const struct former_cluster *former = &j->cluster->former;
     if (heard[0] == '\0' && former->count > 0)
         heard = former->urls[j->round / 2 % former->count];
     if (heard[0] == '\0')
@@ -226,6 +158,20 @@ static void refusal_handle(struct join *j)
     j->options->on_fatal(j->options->owner, EXIT_CODE_USAGE, why.message);
 }
 
+static void move_response_handle(struct join *j)
+{
+    j->round++;
+    if (!j->has_response || j->response.cluster_id != node_status(j->node).cluster_id)
+        return;
+    if (j->response.member_id == j->query.moving_id) {
+        node_move_on_granted(j->node);
+    } else if (j->response.refusal[0] != '\0' && !j->has_logged_refusal) {
+        j->has_logged_refusal = true;
+        LOG_WARNF("the cluster does not accept this member's new peer URL",
+                  log_text("why", j->response.refusal));
+    }
+}
+
 static void request_done(struct io_job *job)
 {
     struct join *j = LIST_ENTRY(job, struct join, job);
@@ -233,6 +179,8 @@ static void request_done(struct io_job *job)
     bool is_slow = j->query.kind == PEER_JOIN_SPARE || j->round >= FAST_ROUNDS;
     j->is_running = false;
     j->next_ms = io_now_ms(j->options->io) + (is_slow ? SLOW_RETRY_MS : RETRY_MS);
+    if (!j->is_stopped && j->query.moving_id != 0)
+        move_response_handle(j);
     if (j->is_stopped || node_blank_seeks_id_ms(j->node) == UINT64_MAX)
         return;
     if (j->round++ == 0)
@@ -246,12 +194,14 @@ static void request_done(struct io_job *job)
     bool is_late = r->is_unstarted && !node_blank_was_added(j->node);
     if (j->has_response && r->member_id != 0 && (!is_own_id || is_late)) {
         j->is_stopped = true;
-        j->options->on_joined(j->options->owner,
-                              &(struct daemon_join){ r->cluster_id, r->member_id, r->history.id });
+        const struct lifecycle_event event = {
+            .kind = EVENT_ASSIGNED, .assigned = { r->cluster_id, r->member_id, r->history.id }
+        };
+        node_leave(j->node, &event, EXIT_CODE_IO, "joining the cluster");
         return;
     }
-    if (j->has_response && r->is_misdirected && !j->was_misdirected) {
-        j->was_misdirected = true;
+    if (j->has_response && r->is_misdirected && !j->has_logged_refusal) {
+        j->has_logged_refusal = true;
         LOG_WARNF("a request to join reached the wrong node; retrying",
                   log_text("why", r->refusal));
     }
@@ -268,7 +218,8 @@ static void join_turn_end(void *self)
     struct io *io = j->options->io;
     if (j->is_stopped || j->is_running)
         return;
-    uint64_t due_ms = node_blank_seeks_id_ms(j->node);
+    uint64_t due_ms =
+        (j->query.moving_id != 0 ? node_move_asks_ms : node_blank_seeks_id_ms)(j->node);
     const char *url = due_ms != UINT64_MAX ? next_url(j) : NULL;
     if (!url)
         return;
@@ -291,12 +242,18 @@ void join_open(struct join *j, const struct daemon_options *options, struct node
     j->query = (struct peer_join_query){ .name = self->name,
                                          .zone = options->flags->zone,
                                          .peer_url_count = self->peer.count,
-                                         .kind = kind_of(options->flags) };
-    j->query.is_manual = j->query.kind == PEER_JOIN_ADD && !options->flags->auto_join;
+                                         .kind = kind_of(options->flags, &cluster->former) };
+    if (node_move_objection(node)) {
+        const struct node_record *r = node_record_of(node);
+        j->query.kind = PEER_JOIN_EXISTING;
+        j->query.moving_id = r->member_id;
+        j->query.moving_disk.generation = r->generation;
+        memcpy(j->query.moving_disk.incarnation, r->incarnation, INCARNATION_BYTES);
+    }
+    j->query.is_manual = j->query.kind == PEER_JOIN_ADD && options->flags->if_empty < IF_EMPTY_JOIN;
     for (uint32_t i = 0; i < self->peer.count; i++)
         j->query.peer_urls[i] = self->peer.urls[i];
-    node_blank_set_removed_id(node, cluster->former.removed_id);
-    if (options->flags->join.count > 0 && !options->join && !cluster->only_joins)
+    if (options->flags->join.count > 0 && !record_is_blank(options->record))
         LOG_INFOF("ignoring --join, because the data directory already belongs to a cluster",
                   log_id("cluster", node_status(node).cluster_id));
 }

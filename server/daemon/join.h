@@ -1,20 +1,22 @@
 /* join.h: obtains a member ID from a running cluster, on behalf of a blank node.
  *
  * With --initial-cluster-state=existing, the operator has already added the member, which asks the
- * others in --initial-cluster. With --join or --auto-join, it asks to be added. With --spare, it
- * waits until a member fails; with both --join and --spare, it joins first, and becomes a spare if
- * it is later removed. A blank initial member asks too, once it knows that its cluster exists
+ * others in --initial-cluster. With --join or --if-empty=join, it asks to be added. With --spare,
+ * it waits until a member fails; with both --join and --spare, it joins first, and becomes a spare
+ * if it is later removed. A blank initial member asks too, once it knows that its cluster exists
  * (server/cluster/blank.h).
  *
  * A request to be added names the member that it is meant for, and any other node refuses it. Only
  * the URLs of --join and --spare may lead to any node.
  *
  * The node runs meanwhile under a provisional identity, so that it answers health probes and the
- * members that dial it. Once the ID is known, the daemon's owner closes the daemon, empties the
- * data directory, and opens another with that ID.
+ * members that dial it. Once the ID is known, it restarts with that ID (EVENT_ASSIGNED).
+ *
+ * A member that has moved asks in the same way to be recorded at its new URL
+ * (server/cluster/move.h).
  *
  * Owner:    the daemon (embedded), which registers it as a component.
- * Thread:   the event loop; each request runs in a job. The functions on the data directory block.
+ * Thread:   the event loop; each request runs in a job.
  * Errors:   if a cluster that the flags name refuses the node, it fails with EXIT_CODE_USAGE.
  *           Everything else is retried, including a request that is misdirected or held. */
 #ifndef SERVER_DAEMON_JOIN_H
@@ -23,9 +25,6 @@
 #include "base/component.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/initial_cluster.h"
-
-/* In a blank data directory: the member was removed, and --join no longer applies. */
-#define JOIN_SPARE_FILE "spare"
 
 struct join {
     /* Borrowed. */
@@ -38,7 +37,7 @@ struct join {
     uint64_t next_ms;
     bool is_running;
     bool is_stopped;
-    bool was_misdirected; /* which is logged once */
+    bool has_logged_refusal;
     /* Owned by the job while it runs. */
     struct io_job job;
     char url[PEER_URL_BYTES_MAX + 1];
@@ -54,18 +53,6 @@ extern const struct component_ops join_component;
 
 /* Whether --join or --spare names the cluster, so that a blank node needs no --initial-cluster. */
 bool join_has_endpoints(const struct options *flags);
-
-/* Returns whether the directory holds data, or an identity that a cluster may know. Damage is not
- * checked here; the node reports it. */
-bool join_has_data(struct io *io, const char *member_dir);
-
-/* Returns 0 if the directory has no readable identity. */
-uint64_t join_stored_member_id(struct io *io, const char *member_dir);
-
-/* Removes what a blank node has left in the directory, whose flags may have changed since. Rejects
- * a directory in which etcd's files are mixed with ours. */
-enum exit_code join_prepare_directory(struct io *io, const char *member_dir, struct error *error)
-    MUST_USE;
 
 /* Call when the node begins to serve. Warns if it is its cluster's only member despite --join, as
  * happens after one start without the flag. */

@@ -2,7 +2,6 @@
  * receives a signal. */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <openssl/crypto.h>
 #include <signal.h>
 #include <stdio.h>
@@ -16,9 +15,6 @@
 #include "base/log.h"
 #include "rpc/loop/loop.h"
 #include "rpc/peer/join.h"
-#include "server/backup/restore/directory.h"
-#include "server/cluster/conflict.h"
-#include "server/cluster/forming.h"
 #include "server/cluster/removal.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/join.h"
@@ -36,8 +32,10 @@
 #include "server/daemon/standby_copy.h"
 #include "server/daemon/startup.h"
 #include "server/daemon/timers.h"
+#include "server/lifecycle/run.h"
 #include "server/monitor/metrics.h"
 #include "server/node/flow/read_ahead_window.h"
+#include "server/node/replica/transition.h"
 #include "server/services/services.h"
 #include "storage/disk/layout.h"
 #include "storage/disk/operator_keys.h"
@@ -67,10 +65,7 @@ struct main {
     struct daemon_sizes sizes;
     uint64_t low_file_limit; /* the descriptor limit if lower than wanted; else 0 */
     struct loop *loop;
-    struct daemon_join join; /* cluster_id 0: the flags or the data directory identify the node */
-    bool must_reopen;        /* the daemon is closing in order to start again with `join` */
-    bool must_install;       /* or with the data that --restore-if-empty has staged */
-    bool must_set_aside;     /* the directory has a standby's copy, which `join` replaces */
+    struct node_record record; /* at the start */
     struct standby_copy copy;
     struct operator_keys encryption;
     struct daemon *daemon; /* NULL: not open yet, or closed */
@@ -91,101 +86,37 @@ static void fail(const char *text)
 
 /* ---- shutdown and restart ---- */
 
-static bool rejoins_if_removed(const struct options *flags)
+static _Noreturn void restart(const struct main *m, const char *why)
 {
-    return flags->spare.count > 0 || flags->auto_join;
-}
-
-/* Whether the leader gave up on this node while it was down. An operator who removes a running one
- * does not want it back. */
-static bool was_still_joining(const struct options *flags, const struct node *node)
-{
-    uint64_t id = node_status(node).member_id;
-    const struct membership_member *own = membership_by_id(node_membership(node), id);
-    return flags->join.count > 0 && node_counters(node).leader_changes == 0 &&
-           !membership_is_removed(node_membership(node), id) && (!own || own->is_self_joined);
-}
-
-static void restart(void)
-{
+    const struct node *node = m->daemon ? daemon_node(m->daemon) : NULL;
+    enum lifecycle_event_kind event = node ? node_final_event(node) : EVENT_NONE;
+    enum log_level level = event == EVENT_NONE || event == EVENT_YIELDED ? LOG_ERROR
+                           : event == EVENT_ASSIGNED                     ? LOG_INFO
+                                                                         : LOG_WARN;
+    LOG_AT(level, why);
     log_drain();
+    if (m->stop_signal != 0)
+        signal_exit_now(m->stop_signal);
     reexec();
 }
 
-/* Restarts a removed member as a spare, or as a new member. `node` is NULL if it did not open.
- * Returns only on failure. */
-static void restart_blank(struct main *m, const struct node *node)
-{
-    struct former_peers peers = { .removed_id = join_stored_member_id(loop_io(m->loop),
-                                                                      m->options.member_dir) };
-    const struct membership *members = node ? node_membership(node) : NULL;
-    for (uint32_t i = 0; members && i < members->member_count; i++)
-        if (members->members[i].id != node_status(node).member_id)
-            former_peers_add(&peers, members->members[i].peer.urls[0]);
-    bool is_spare = m->options.spare.count > 0;
-    if (!former_peers_leave(loop_io(m->loop), m->options.member_dir, "removed", &peers,
-                            is_spare ? JOIN_SPARE_FILE : NULL))
-        return;
-    LOG_WARNF(is_spare ? "this member was removed from the cluster: restarting as a spare"
-                       : "this member was removed from the cluster: restarting to join it again");
-    restart();
-}
-
-/* Restarts a member that has yielded, so that it rejoins. Returns for any other, and on failure. */
-static void restart_if_yielded(struct main *m, const char *why)
-{
-    struct former_peers peers = { .count = 0 };
-    char url[PEER_URL_BYTES_MAX + 1];
-    if (!node_directory_has_yielded(loop_io(m->loop), m->options.member_dir, url))
-        return;
-    former_peers_add(&peers, url);
-    if (!former_peers_leave(loop_io(m->loop), m->options.member_dir, "yielded", &peers, NULL))
-        return;
-    LOG_ERRORF(why);
-    restart();
-}
-
-/* Restarts a standby with its finished new copy. Returns only on failure. */
-static void restart_with_copy(struct main *m, const char *why)
-{
-    struct error error;
-    LOG_WARNF(why);
-    if (standby_copy_commit(&m->copy, loop_io(m->loop), &error))
-        restart();
-    fail(error.message);
-}
-
 static bool on_copy_wanted(void *owner, uint64_t cluster_id, const struct lineage_pos *own,
-                           struct raft_pos last)
+                           struct raft_pos last, bool *ret_is_archived)
 {
     struct main *m = owner;
-    return standby_copy_poll(&m->copy, cluster_id, own, last, io_now_ms(loop_io(m->loop)));
+    bool is_ready = standby_copy_poll(&m->copy, cluster_id, own, last, io_now_ms(loop_io(m->loop)));
+    *ret_is_archived = is_ready && m->copy.is_archived;
+    return is_ready;
 }
 
 /* Fail-stop: nothing more may be sent, so the process exits immediately, without cleanup (I6). */
 static void on_fatal(void *owner, enum exit_code code, const char *text)
 {
     struct main *m = owner;
-    const struct node *node = m->daemon ? daemon_node(m->daemon) : NULL;
-    bool is_removed = code == EXIT_CODE_REMOVED && node && node_removal_is_confirmed(node);
-    /* With --restore-if-empty, a member also follows its cluster into a later epoch. */
-    bool may_leave =
-        is_removed || (code == EXIT_CODE_REMOVED && node && m->options.restore_if_empty);
-    if (may_leave && (rejoins_if_removed(&m->options) || was_still_joining(&m->options, node)))
-        restart_blank(m, node);
-    if (code == EXIT_CODE_BLANK_DISK && m->options.restore_if_empty && node &&
-        node_is_unused_restore(node) && old_data_keep(m->options.member_dir, "unused")) {
-        LOG_WARNF("the restored data is out of date: restarting without it");
-        restart();
-    }
-    if (code == EXIT_CODE_BLANK_DISK)
-        restart_if_yielded(m, text);
-    if (code == EXIT_CODE_REPAIR) {
-        LOG_ERRORF(text);
-        restart();
-    }
-    if (code == EXIT_CODE_DIVERGED)
-        restart_with_copy(m, text);
+    if (code == EXIT_CODE_RESTART)
+        restart(m, text);
+    bool is_removed =
+        code == EXIT_CODE_REMOVED && node_removal_is_confirmed(daemon_node(m->daemon));
     LOG_AT(LOG_FATAL, text);
     fail(text);
     _exit(is_removed ? EXIT_CODE_OK : (int)code);
@@ -200,7 +131,7 @@ static void on_store_fault(enum store_fault fault)
     } outcomes[] = {
         [STORE_FAULT_MARKED] = { "holdfastd: the store is damaged; restarting to repair it from "
                                  "the other members\n",
-                                 EXIT_CODE_REPAIR },
+                                 EXIT_CODE_RESTART },
         [STORE_FAULT_UNMARKED] = { "holdfastd: the store is damaged, and the file \"repair\" "
                                    "cannot be written\n",
                                    EXIT_CODE_CORRUPT },
@@ -209,7 +140,7 @@ static void on_store_fault(enum store_fault fault)
                                EXIT_CODE_IO },
     };
     log_fatal_text(outcomes[fault].text);
-    if (outcomes[fault].code == EXIT_CODE_REPAIR)
+    if (outcomes[fault].code == EXIT_CODE_RESTART)
         reexec();
     _exit((int)outcomes[fault].code);
 }
@@ -221,64 +152,17 @@ static void on_closed(void *owner)
     loop_stop(m->loop);
 }
 
-static void on_joined(void *owner, const struct daemon_join *join)
-{
-    struct main *m = owner;
-    LOG_INFOF("joining the cluster", log_id("cluster", join->cluster_id),
-              log_id("member", join->member_id));
-    m->join = *join;
-    m->must_reopen = true;
-    daemon_close(m->daemon, 0, on_closed, m);
-}
-
-static void on_rejoin(void *owner, uint64_t cluster_id, uint64_t member_id, uint64_t history)
-{
-    struct main *m = owner;
-    m->must_set_aside = true;
-    on_joined(m, &(struct daemon_join){ cluster_id, member_id, history });
-}
-
-static void on_restored(void *owner)
-{
-    struct main *m = owner;
-    m->must_reopen = m->must_install = true;
-    daemon_close(m->daemon, 0, on_closed, m);
-}
-
-/* The next process must carry on where this one is, or it would start the same job and hang
- * again. */
 static void on_abandoned(void *owner)
 {
-    const struct main *m = owner;
-    char state[128];
-    snprintf(state, sizeof state, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %d %d", m->join.cluster_id,
-             m->join.member_id, m->join.history, m->must_install, m->must_set_aside);
-    if (m->stop_signal != 0)
-        signal_exit_now(m->stop_signal);
-    reexec_with_state(state);
-    _exit(EXIT_CODE_FAILURE);
-}
-
-static void reopening_inherit(struct main *m)
-{
-    char *at = reexec_state();
-    m->join.cluster_id = strtoull(at, &at, 16);
-    m->join.member_id = strtoull(at, &at, 16);
-    m->join.history = strtoull(at, &at, 16);
-    m->must_install = strtoull(at, &at, 16) != 0;
-    m->must_set_aside = strtoull(at, &at, 16) != 0;
-    m->must_reopen = m->join.cluster_id != 0 || m->must_install;
+    signal_exit_now(((const struct main *)owner)->stop_signal);
 }
 
 static void handle_signal(struct main *m, uint32_t signal_number)
 {
-    if (!m->must_reopen)
-        metrics_log(daemon_monitor(m->daemon));
+    metrics_log(daemon_monitor(m->daemon));
     if (signal_number == SIGUSR1)
         return;
     m->stop_signal = (int)signal_number;
-    if (m->must_reopen)
-        return; /* it is closing already */
     notify_send(&m->notify, "STOPPING=1\nSTATUS=Handing over");
     LOG_INFOF("received signal; shutting down", log_number("signal", signal_number));
     daemon_close(m->daemon, CLOSE_GRACE_MS, on_closed, m);
@@ -435,40 +319,22 @@ static void disable_core_dumps(const struct options *o)
         IGNORE(prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) != 0, "0 is always accepted");
 }
 
-/* A standby with damaged data has nothing to serve, so it waits for a new copy and restarts.
- * Returns only on failure. */
-static enum exit_code damaged_data_replace(struct main *m, const char *why)
+/* A standby with damaged data has nothing to serve, so it waits for a new copy. */
+static enum exit_code damaged_data_replace(struct main *m, struct error *error)
 {
-    struct error error;
-    uint64_t cluster_id;
-    struct lineage_pos own, copy_pos;
-    if (!standby_copy_find_origin(loop_io(m->loop), &m->options, &cluster_id, &own, &error)) {
-        fail(error.message);
-        return EXIT_CODE_DIVERGED;
-    }
-    for (;;) {
-        startup_signals_allow(true);
-        bool ok = standby_copy_build(&m->options, cluster_id, &own, &copy_pos, &error);
-        startup_signals_allow(false);
-        if (ok) {
-            restart_with_copy(m, why);
-            return EXIT_CODE_DIVERGED;
-        }
+    const struct lineage_pos own = { .id = m->record.min_point.id }; /* none of its log is usable */
+    struct lineage_pos copy_pos;
+    LOG_WARNF("cannot open the standby's data", log_text("why", error->message));
+    startup_signals_allow(true);
+    while (!standby_copy_build(&m->options, m->record.cluster_id, &own, &copy_pos, error)) {
         LOG_WARNF("cannot replace the damaged data of this standby; retrying",
-                  log_text("why", error.message));
+                  log_text("why", error->message));
         startup_backoff(COPY_RETRY_MS);
+        startup_signals_allow(true);
     }
-}
-
-static enum exit_code directories_arrange(struct main *m)
-{
-    struct error error;
-    m->copy.flags = &m->options;
-    if (layout_upgrade(loop_io(m->loop), m->options.data_dir, &error) &&
-        standby_copy_swap(m->options.member_dir, &error))
-        return EXIT_CODE_OK;
-    fail(error.message);
-    return EXIT_CODE_IO;
+    error_set(error, "the standby's data is damaged; restarting with a new copy");
+    return node_leave_now(daemon_node(m->daemon), &(struct lifecycle_event){ .kind = EVENT_COPIED },
+                          EXIT_CODE_CORRUPT, error);
 }
 
 static enum exit_code open_daemon(struct main *m)
@@ -477,7 +343,7 @@ static enum exit_code open_daemon(struct main *m)
     disable_core_dumps(&m->options);
     struct startup startup = { .flags = &m->options,
                                .io = loop_io(m->loop),
-                               .has_member_id = m->join.cluster_id != 0,
+                               .record = &m->record,
                                .encryption = &m->encryption };
     enum exit_code code = startup_prepare(&startup, &error);
     if (code != EXIT_CODE_OK) {
@@ -491,85 +357,35 @@ static enum exit_code open_daemon(struct main *m)
         .control_socket = m->options.control_socket,
         .encryption = key[0] != '\0' ? &m->encryption : NULL,
         .sizes = m->sizes,
-        .join = m->join.cluster_id != 0 ? &m->join : NULL,
+        .record = &m->record,
         .loop = loop_counters(m->loop),
         .disk_space = file_system_free_bytes,
         .old_data = old_data_bytes,
         .open_repository = repository_open,
-        .staging = &staged_restore_on_disk,
+        .restore = staged_restore_build,
         .send_request = peer_join_request,
         .copy = on_copy_wanted,
-        .rejoin = on_rejoin,
         .on_fatal = on_fatal,
         .on_serving = on_serving,
-        .on_joined = on_joined,
-        .on_restored = on_restored,
         .on_abandoned = on_abandoned,
         .owner = m,
     };
     install_fault_handler(m);
     code = daemon_open(&m->daemon, &options, &error);
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
-    if (code == EXIT_CODE_REMOVED && rejoins_if_removed(&m->options))
-        restart_blank(m, NULL);
-    if (code == EXIT_CODE_BLANK_DISK)
-        restart_if_yielded(
-            m, "this member has yielded to its original cluster: restarting to rejoin it");
-    if (code == EXIT_CODE_DIVERGED)
-        return damaged_data_replace(m, error.message);
-    if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
-        standby_copy_discard(m->options.member_dir);
-    if (code == EXIT_CODE_OK)
-        staged_restore_on_disk.discard(m->options.member_dir);
+    if (daemon_needs_copy(m->daemon, code))
+        code = damaged_data_replace(m, &error);
+    if (code == EXIT_CODE_RESTART)
+        restart(m, error.message);
     if (code != EXIT_CODE_OK)
         fail(error.message);
     install_fault_handler(m);
-    bool has_log = code == EXIT_CODE_OK && join_has_data(loop_io(m->loop), m->options.member_dir);
+    bool has_log = code == EXIT_CODE_OK && m->record.state != STATE_EMPTY;
     int err = has_log ? layout_mark_log(m->options.member_dir) : 0;
     if (err != 0)
         LOG_WARNF("cannot create member/wal; scripts may take this member for a new one",
                   log_text("why", strerror(-err)));
     return code;
-}
-
-/* The fault handler's descriptor refers to the directory that is replaced. */
-static void uninstall_fault_handler(struct main *m)
-{
-    store_fault_handler_uninstall();
-    if (m->data_dir_fd >= 0)
-        close(m->data_dir_fd);
-    m->data_dir_fd = -1;
-}
-
-static bool standby_data_set_aside(struct main *m)
-{
-    m->must_set_aside = false;
-    uninstall_fault_handler(m);
-    return old_data_keep(m->options.member_dir, "unused");
-}
-
-static bool restored_data_install(struct main *m)
-{
-    struct error error;
-    uninstall_fault_handler(m);
-    if (staged_restore_install(loop_io(m->loop), m->options.member_dir, &error))
-        return true;
-    fail(error.message);
-    return false;
-}
-
-static enum exit_code reopen_daemon(struct main *m)
-{
-    m->must_reopen = false;
-    if (m->must_set_aside && !standby_data_set_aside(m))
-        return EXIT_CODE_IO;
-    directory_clear_if_blank(loop_io(m->loop), m->options.member_dir);
-    if (m->must_install && !restored_data_install(m))
-        return EXIT_CODE_IO;
-    if (join_has_data(loop_io(m->loop), m->options.member_dir))
-        m->join = (struct daemon_join){ 0 }; /* restored, or it became a member meanwhile */
-    m->must_install = false;
-    return open_daemon(m);
 }
 
 static enum exit_code open_signals(struct main *m)
@@ -599,8 +415,6 @@ static enum exit_code start(struct main *m)
         code = open_loop(m);
     if (code == EXIT_CODE_OK)
         code = open_log(m);
-    if (code == EXIT_CODE_OK)
-        code = directories_arrange(m);
     if (code != EXIT_CODE_OK)
         return code;
     machine_limits_warn(&m->sizes, m->low_file_limit);
@@ -615,8 +429,8 @@ static enum exit_code start(struct main *m)
     notify_open(&m->notify, loop_io(m->loop));
     memory_begin(&m->memory, loop_io(m->loop));
     notify_send(&m->notify, "STATUS=Waiting for a leader and a quorum");
-    reopening_inherit(m);
-    code = m->must_reopen ? reopen_daemon(m) : open_daemon(m);
+    m->copy.flags = &m->options;
+    code = open_daemon(m);
     if (code == EXIT_CODE_OK)
         file_system_log(m->data_dir_fd);
     if (code == EXIT_CODE_OK && loop_watch(m->loop, m->signal_fd, on_signal, m) < 0) {
@@ -626,29 +440,16 @@ static enum exit_code start(struct main *m)
     return code;
 }
 
-/* Runs until a signal, and replaces the daemon whenever a blank node obtains another identity. */
-static enum exit_code run(struct main *m)
-{
-    while (loop_run(m->loop) == LOOP_OK) {
-        if (m->stop_signal != 0)
-            return EXIT_CODE_OK;
-        enum exit_code code = reopen_daemon(m);
-        if (code != EXIT_CODE_OK)
-            return code;
-    }
-    fail("the event loop failed");
-    return EXIT_CODE_FAILURE;
-}
-
 /* Returns only if the member cannot start or continue. */
 static enum exit_code serve(struct main *m)
 {
     enum exit_code code = start(m);
     if (code != EXIT_CODE_OK)
         return code;
-    code = run(m);
-    if (code != EXIT_CODE_OK)
-        return code;
+    if (loop_run(m->loop) != LOOP_OK) {
+        fail("the event loop failed");
+        return EXIT_CODE_FAILURE;
+    }
     if (m->copy.has_thread) /* the thread may still use what is freed below */
         signal_exit_now(m->stop_signal);
     notify_close(&m->notify);

@@ -41,12 +41,14 @@
 #include "server/node/replica/snapshot_install.h"
 #include "server/node/replica/snapshot_receive.h"
 #include "server/node/replica/snapshot_send.h"
+#include "server/node/replica/transition.h"
 
 /* Modules receive each event in this order. Forcing a new cluster takes precedence over raising the
  * feature level, which takes precedence over a membership change. `propose` must be the last to
  * handle an election, since it may step Raft. A peer with another history is refused before its
  * disk is recorded. */
 const struct node_module *const daemon_modules[] = {
+    &node_transition_module,
     &node_core_module,
     &node_apply_module,
     &node_integrity_module,

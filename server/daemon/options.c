@@ -346,6 +346,15 @@ static bool read_standby(struct options *o, struct error *error)
 {
     static const struct flag flag = { .name = "standby-of",
                                       .offset = offsetof(struct options, standby_members) };
+    o->fork_of = "";
+    if (o->stop_at[0] != '\0') {
+        if (o->standby_of[0] == '\0' || is_endpoint(o->standby_of) ||
+            o->backup_repositories.count > 0 || o->force_new_cluster)
+            return error_set(error, "--stop-at needs a repository in --standby-of, and cannot be "
+                                    "combined with --backup-repository or --force-new-cluster");
+        o->fork_of = o->standby_of;
+        o->standby_of = "";
+    }
     if (!is_endpoint(o->standby_of))
         return true;
     if (!set_urls(o, &flag, o->standby_of, "--", error))
@@ -381,19 +390,28 @@ static bool read_superseded(struct options *o, struct error *error)
     return true;
 }
 
+static bool read_if_empty(struct options *o, struct error *error)
+{
+    static const char *const names[] = { "wait", "replace", "join", "restore" };
+    for (o->if_empty = IF_EMPTY_WAIT; o->if_empty <= IF_EMPTY_RESTORE; o->if_empty++)
+        if (strcmp(o->if_empty_text, names[o->if_empty]) == 0)
+            return true;
+    return error_set(error, "--if-empty must be wait, replace, join or restore");
+}
+
 static bool read_recovery(struct options *o, struct error *error)
 {
-    if (!read_superseded(o, error))
+    if (!read_superseded(o, error) || !read_if_empty(o, error))
         return false;
     if (o->start_over_text[0] != '\0' && !start_over_parse(o->start_over_text, &o->start_over))
         return error_set(error,
                          "--start-over takes HISTORY:TIMELINE, the history to give up and its "
                          "current timeline; start without the flag to see them");
-    if (o->restore_if_empty && o->backup_repositories.count == 0)
-        return error_set(error, "--restore-if-empty requires --backup-repository");
-    if (o->restore_if_empty && (o->standby_of[0] != '\0' || options_discovers(o)))
+    if (o->if_empty == IF_EMPTY_RESTORE && o->backup_repositories.count == 0)
+        return error_set(error, "--if-empty=restore requires --backup-repository");
+    if (o->if_empty == IF_EMPTY_RESTORE && (o->standby_of[0] != '\0' || options_discovers(o)))
         return error_set(error,
-                         "--restore-if-empty cannot be combined with --standby-of or discovery");
+                         "--if-empty=restore cannot be combined with --standby-of or discovery");
     bool supersedes = o->supersede_number != 0 || o->supersede_name;
     return o->backup_repositories.count > 0 || (!o->backup_lease && !supersedes) ||
            error_set(error, "--backup-lease and --supersede-timeline require --backup-repository");
@@ -425,10 +443,6 @@ static bool check(struct options *o, struct error *error)
     if (o->standby_of[0] != '\0' && o->force_new_cluster)
         return error_set(error, "--force-new-cluster cannot be combined with --standby-of; remove "
                                 "--standby-of for this one start");
-    if (o->fork_of[0] != '\0' &&
-        (o->standby_of[0] != '\0' || o->backup_repositories.count > 0 || o->force_new_cluster))
-        return error_set(error, "--fork-of cannot be combined with --standby-of, "
-                                "--backup-repository or --force-new-cluster");
     if (!is_one_of(o->io_engine, engines))
         return error_set(error, "--io-engine must be auto, io_uring or epoll");
     if (!is_one_of(o->console, consoles))

@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "server/api/audit.h"
 #include "server/auth/password.h"
+#include "server/lifecycle/rule.h"
 #include "server/members/start_over.h"
 
 enum {
@@ -61,6 +62,8 @@ struct options_discovery {
     const char *password;
 };
 
+#define OPTIONS_PEER_URL_DEFAULT "http://localhost:2380"
+
 struct options {
     const char *name;
     const char *data_dir;   /* default: NAME.etcd, as in etcd */
@@ -89,9 +92,8 @@ struct options {
     uint64_t leader_priority;
     uint64_t replace_after_ms;
     uint64_t scrub_interval_ms;
-    bool auto_replace;
-    bool auto_join;
-    bool strict_initial_cluster;
+    const char *if_empty_text;
+    enum if_empty if_empty;
     bool bootstrap_with_majority;
     uint64_t max_learners;
     uint64_t heartbeat_interval_ms;
@@ -129,8 +131,8 @@ struct options {
     const char *standby_of;              /* URL of the archive to follow; "": none */
     struct options_urls standby_members; /* if --standby-of lists peer URLs instead */
     bool standby_allow_no_auth;
-    const char *fork_of;         /* a URL; "": none */
-    const char *fork_at;         /* a time, or the name of a restore point */
+    const char *fork_of; /* not a flag: takes the value of standby_of if there is a stop_at */
+    const char *stop_at; /* a time, or the name of a restore point */
     const char *archive_cluster; /* "": the only one */
     const char *witness;         /* a repository URL; "": none */
     struct options_urls backup_repositories;
@@ -141,7 +143,6 @@ struct options {
     const char *supersede_timeline;
     uint32_t supersede_number;  /* 0: none */
     const char *supersede_name; /* NULL: none */
-    bool restore_if_empty;
     const char *start_over_text;
     struct start_over start_over;
     uint64_t backup_shutdown_timeout_ms;

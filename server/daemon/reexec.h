@@ -13,13 +13,7 @@
 void reexec_init(const char *program, char **arguments);
 
 /* May be called from any thread; async-signal-safe. If the program cannot be executed, exits with
- * EXIT_CODE_REPAIR so that the supervisor restarts it. */
+ * EXIT_CODE_RESTART so that the supervisor restarts it. */
 _Noreturn void reexec(void);
-
-/* Like reexec, but hands a short text to the new program. Main thread only. */
-_Noreturn void reexec_with_state(const char *state);
-
-/* Returns the text from the previous program, or "". It is not passed on. */
-char *reexec_state(void);
 
 #endif

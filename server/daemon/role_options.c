@@ -5,47 +5,46 @@
 
 #include "server/machine/succession.h"
 
-void role_options_token(const struct role *role, const struct options *flags,
+void role_options_token(const struct node_record *r, const struct options *flags,
                         char token[ROLE_OPTIONS_TOKEN_BYTES_MAX])
 {
     const char *given = flags->initial_cluster_token;
-    if (role->kind == ROLE_INITIAL_MEMBER)
-        snprintf(token, ROLE_OPTIONS_TOKEN_BYTES_MAX, "%.200s/%" PRIu64, given, role->first_term);
+    if (r->state == STATE_PROMOTED)
+        snprintf(token, ROLE_OPTIONS_TOKEN_BYTES_MAX, "%.200s/%" PRIu64, given,
+                 r->promotion.first_term);
     else
         snprintf(token, ROLE_OPTIONS_TOKEN_BYTES_MAX, "%s", given);
 }
 
-bool role_options_lacks_source(const struct role *role, const struct options *flags)
+bool role_options_lacks_source(const struct node_record *r, const struct options *flags)
 {
-    return role->kind == ROLE_STANDBY && flags->standby_of[0] == '\0' &&
-           flags->fork_of[0] == '\0' && !flags->force_new_cluster;
+    return r->state == STATE_STANDBY && flags->standby_of[0] == '\0' && flags->fork_of[0] == '\0' &&
+           !flags->force_new_cluster;
 }
 
-struct start_mode role_options_start_mode(const struct role *role, const struct options *flags,
-                                          const struct membership *group, bool joins)
+struct start_mode role_options_start_mode(const struct node_record *r, const struct options *flags,
+                                          const struct membership *group)
 {
     bool force = flags->force_new_cluster;
     bool rolls_forward = force && flags->backup_repositories.count > 0;
     bool requires_auth = flags->backup_keys[0] != '\0' && !flags->standby_allow_no_auth;
     if (flags->fork_of[0] != '\0')
         return (struct start_mode){ .kind = START_FORK, .read_only = { requires_auth } };
-    if (role->kind == ROLE_STANDBY && flags->standby_of[0] != '\0' && !force)
+    if (r->state == STATE_STANDBY && flags->standby_of[0] != '\0' && !force)
         return (struct start_mode){ .kind = START_STANDBY, .read_only = { requires_auth } };
-    if (role->kind == ROLE_JOINER)
-        return (struct start_mode){ .kind = START_LATE_JOIN,
-                                    .rolls_forward = rolls_forward,
-                                    .late_join = { force, role->member_id } };
-    if (role->kind != ROLE_INITIAL_MEMBER)
-        return (struct start_mode){ .kind = joins ? START_JOIN : START_MEMBER,
+    if (r->state != STATE_PROMOTED)
+        return (struct start_mode){ .kind = r->origin == ORIGIN_LATE_STANDBY ? START_LATE_JOIN
+                                            : r->state == STATE_ADMITTED     ? START_JOIN
+                                                                             : START_MEMBER,
                                     .rolls_forward = rolls_forward,
                                     .member = { force } };
     return (struct start_mode){
         .kind = START_PROMOTED,
         .rolls_forward = rolls_forward,
         .promoted = { .group = force ? NULL : group,
-                      .first_term = role->first_term,
-                      .point = role->point.pos,
-                      .revision_bump = role->bumps ? SUCCESSION_REVISION_BUMP : 0 },
+                      .first_term = r->promotion.first_term,
+                      .point = r->promotion.point.pos,
+                      .revision_bump = r->promotion.bumps ? SUCCESSION_REVISION_BUMP : 0 },
     };
 }
 

@@ -1,12 +1,4 @@
-/* standby_copy.h: replaces a standby's data with a new copy of the same cluster.
- *
- * The old data stays in place until the new copy is complete and verified:
- *   1. The copy is built as DATA_DIR/member.holdfast-copy, a name that no operator would give a
- * backup. Until step 2, a crash or failure only discards it.
- *   2. Renaming it to DATA_DIR/member.holdfast-replacement commits it, and the process restarts.
- *   3. Startup renames DATA_DIR/member to DATA_DIR/member.diverged-TIME, and the replacement into
- * its place. Every start completes step 3 first, so a standby never finds itself without a data
- * directory, which would make it copy whichever cluster the repository offers.
+/* standby_copy.h: builds a new copy of a standby's data as member.next (server/lifecycle/switch.h).
  *
  * Owner:    embedded in main. Set `flags` and zero the rest.
  * Thread:   the main thread. standby_copy_poll builds on a separate thread, which cannot be
@@ -39,27 +31,13 @@ struct standby_copy {
     struct error error;
 };
 
-/* Runs step 1 in the background (see standby_copy_fn). Failures are logged and retried. */
+/* Builds it in the background (see standby_copy_fn). Failures are logged and retried. */
 bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct lineage_pos *own,
                        struct raft_pos last, uint64_t now_ms);
 
-/* Finds the cluster and epoch of a data directory that is too damaged to open. The position is
- * zero, because none of the data is usable. */
-bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
-                              struct lineage_pos *ret_own, struct error *error) MUST_USE;
-
-/* Runs step 1, blocking. The resulting copy is newer than `own`. */
+/* Builds it, blocking. The resulting copy is newer than `own`. */
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
                         const struct lineage_pos *own, struct lineage_pos *ret_pos,
                         struct error *error) MUST_USE;
-
-/* Runs step 2. */
-bool standby_copy_commit(const struct standby_copy *c, struct io *io, struct error *error) MUST_USE;
-
-/* Runs step 3, if a replacement was committed. Call at each start, before reading the directory. */
-bool standby_copy_swap(const char *member_dir, struct error *error) MUST_USE;
-
-/* Removes a copy that was never committed. Call while the data directory is locked. */
-void standby_copy_discard(const char *member_dir);
 
 #endif

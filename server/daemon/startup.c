@@ -13,15 +13,14 @@
 #include "server/backup/restore/initial_copy.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/discovery_service.h"
-#include "server/daemon/join.h"
 #include "server/daemon/listeners.h"
 #include "server/daemon/old_data.h"
 #include "server/daemon/signal_exit.h"
 #include "server/daemon/staged_restore.h"
-#include "server/daemon/standby_data.h"
 #include "server/daemon/swap.h"
+#include "server/lifecycle/run.h"
+#include "server/node/replica/transition.h"
 #include "storage/disk/layout.h"
-#include "storage/disk/role.h"
 
 enum { RETRY_MS = 1000, ATTEMPTS_PER_WARNING = 60 };
 
@@ -87,8 +86,8 @@ static bool dns_step(struct startup *s, const void *unused, bool *ret_can_retry,
     *ret_can_retry = true;
     if (listeners_resolve(&listeners, flags, error) == EXIT_CODE_ADDRESS)
         return false;
-    return flags->discovery_srv[0] == '\0' || s->has_member_id ||
-           join_has_data(s->io, flags->member_dir) || layout_has_etcd_data(flags->member_dir) ||
+    return flags->discovery_srv[0] == '\0' || s->record->state != STATE_EMPTY ||
+           layout_has_etcd_data(flags->member_dir) ||
            discovery_initial_cluster(flags, found, error);
 }
 
@@ -96,8 +95,7 @@ static bool discovery_step(struct startup *s, const void *unused, bool *ret_can_
                            struct error *error)
 {
     (void)unused;
-    return s->flags->discovery.endpoints.count == 0 || s->has_member_id ||
-           join_has_data(s->io, s->flags->member_dir) ||
+    return s->flags->discovery.endpoints.count == 0 || s->record->state != STATE_EMPTY ||
            discovery_service_register(s->flags, ret_can_retry, error);
 }
 
@@ -122,7 +120,7 @@ static bool fork_step(struct startup *s, const void *argument, bool *ret_can_ret
                       struct error *error)
 {
     const struct fork_request *request = argument;
-    return initial_copy_fork(request->copy, s->flags->fork_at, request->now_ms, ret_can_retry,
+    return initial_copy_fork(request->copy, s->flags->stop_at, request->now_ms, ret_can_retry,
                              error);
 }
 
@@ -131,6 +129,8 @@ static bool fork_prepare(struct startup *s, const struct initial_copy_options *b
 {
     const struct fork_request request = { bootstrap, s->io->ops->wall_ms(s->io) };
     const struct start_step step = { fork_step, &request, "waiting for the backup repository" };
+    if (s->record->state != STATE_EMPTY)
+        return layout_unusable(bootstrap->member_dir, ENOTEMPTY, error);
     return step_retry(s, &step, error);
 }
 
@@ -142,26 +142,12 @@ static bool standby_step(struct startup *s, const void *bootstrap, bool *ret_can
     return initial_copy_standby(bootstrap, &copy_pos, ret_can_retry, error);
 }
 
-bool startup_is_blank_member(struct io *io, const char *member_dir)
-{
-    return role_load(io, member_dir).kind == ROLE_MEMBER &&
-           directory_has_never_formed(io, member_dir);
-}
-
 static bool standby_prepare(struct startup *s, const struct initial_copy_options *bootstrap,
                             struct error *error)
 {
     const struct start_step step = { standby_step, bootstrap,
                                      "there is nothing to follow yet; waiting" };
-    if (s->has_member_id)
-        return true;
-    /* A member that was still blank starts over as a standby, since its cluster may be gone
-     * (server/backup/standby/rejoin.h). */
-    if (startup_is_blank_member(s->io, bootstrap->member_dir))
-        IGNORE(!old_data_keep(bootstrap->member_dir, "unused"), "it then remains a blank member");
-    if (!join_has_data(s->io, bootstrap->member_dir) && !step_retry(s, &step, error))
-        return false;
-    return standby_data_attach(bootstrap->member_dir, bootstrap->keys != NULL, error);
+    return step_retry(s, &step, error);
 }
 
 /* Creates the initial data of a standby (a copy of its source cluster) or of a fork (the state at
@@ -173,7 +159,7 @@ static enum exit_code bootstrap_copy(struct startup *s, struct error *error)
     struct backup_keys keys = { 0 };
     bool is_fork = flags->fork_of[0] != '\0';
     bool has_keys = flags->backup_keys[0] != '\0';
-    if (!is_fork && flags->standby_of[0] == '\0')
+    if (!is_fork && (flags->standby_of[0] == '\0' || !lifecycle_lacks_copy(s->record)))
         return EXIT_CODE_OK;
     const struct initial_copy_options bootstrap = { .url = is_fork ? flags->fork_of
                                                                    : flags->standby_of,
@@ -182,11 +168,12 @@ static enum exit_code bootstrap_copy(struct startup *s, struct error *error)
                                                     .member_dir = flags->member_dir,
                                                     .encryption_key = flags->encryption_key,
                                                     .operator_keys = s->encryption };
-    if (backup_keys_load(&keys, flags, &cause) &&
-        (is_fork ? fork_prepare(s, &bootstrap, &cause) : standby_prepare(s, &bootstrap, &cause)))
-        return EXIT_CODE_OK;
-    error_set(error, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of", cause.message);
-    return EXIT_CODE_USAGE;
+    if (!backup_keys_load(&keys, flags, &cause) ||
+        !(is_fork ? fork_prepare : standby_prepare)(s, &bootstrap, &cause))
+        return FAIL(error, EXIT_CODE_USAGE, "--standby-of: %.480s", cause.message);
+    int err = lifecycle_run(s->io, flags->member_dir,
+                            &(struct lifecycle_event){ .kind = EVENT_COPIED }, s->record);
+    return err == 0 ? EXIT_CODE_OK : node_directory_error(flags->member_dir, err, error);
 }
 
 /* etcd creates it too, and scripts rely on that. */
@@ -201,18 +188,41 @@ static void missing_parent_warn(const char *data_dir)
                   log_text("path", parent));
 }
 
+static enum exit_code directory_prepare(struct startup *s, struct error *error)
+{
+    const char *member_dir = s->flags->member_dir;
+    if (layout_has_etcd_data(member_dir) && layout_has_own_data(member_dir))
+        return FAIL(error, EXIT_CODE_FOREIGN_DATA,
+                    "%.200s has both etcd's and Holdfast's files, and either may be newer; move "
+                    "away either wal and snap, or everything else",
+                    member_dir);
+    if (layout_has_only_store(member_dir))
+        return FAIL(error, EXIT_CODE_FOREIGN_DATA,
+                    "%.200s has snap/db, but no identity and no journal; move that file away, and "
+                    "restore it with `holdfastctl snapshot restore --skip-hash-check`",
+                    member_dir);
+    int err = directory_drop_leftovers(s->io, member_dir);
+    if (err == 0)
+        err = lifecycle_start(s->io, member_dir, s->record);
+    if (err != 0)
+        return node_directory_error(member_dir, err, error);
+    old_data_prune(s->io, member_dir);
+    return EXIT_CODE_OK;
+}
+
 enum exit_code startup_prepare(struct startup *s, struct error *error)
 {
     missing_parent_warn(s->flags->data_dir);
-    if (s->flags->restore_if_empty && !staged_restore_check(s->flags->member_dir, error))
+    if (s->flags->if_empty == IF_EMPTY_RESTORE &&
+        !staged_restore_check(s->flags->member_dir, error))
         return EXIT_CODE_USAGE;
-    enum exit_code code = join_prepare_directory(s->io, s->flags->member_dir, error);
+    enum exit_code code = directory_prepare(s, error);
     if (code != EXIT_CODE_OK)
         return code;
     if (!dependencies_wait(s, error))
         return EXIT_CODE_USAGE;
     startup_signals_allow(true);
-    code = swap_if_etcd(s->flags, s->encryption, error);
+    code = swap_if_etcd(s, error);
     startup_signals_allow(false);
     return code == EXIT_CODE_OK ? bootstrap_copy(s, error) : code;
 }

@@ -20,16 +20,12 @@
 struct startup {
     const struct options *flags;
     struct io *io;
-    bool has_member_id;               /* a cluster has admitted this blank node (join.h) */
+    struct node_record *record;       /* receives the record of the prepared directory */
     struct operator_keys *encryption; /* receives the keys of --encryption-key */
 };
 
 /* After EXIT_CODE_OK, the daemon may be opened. */
 enum exit_code startup_prepare(struct startup *s, struct error *error) MUST_USE;
-
-/* Whether the directory is that of a member that has never been allowed to vote. With --standby-of,
- * startup_prepare replaces it with a standby's copy. */
-bool startup_is_blank_member(struct io *io, const char *member_dir);
 
 /* A step can take arbitrarily long, and no event loop reads signals meanwhile, so while they are
  * allowed, they terminate the process immediately. The next start removes an unfinished copy

@@ -1,8 +1,6 @@
 #include "server/daemon/swap.h"
 
 #include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,23 +9,20 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "base/syscalls.h"
 #include "rpc/loop/loop.h"
 #include "rpc/peer/join.h"
 #include "server/backup/restore/convert.h"
 #include "server/daemon/tls_setup.h"
+#include "server/lifecycle/run.h"
+#include "server/node/replica/transition.h"
 #include "storage/disk/layout.h"
 
-enum { PROBE_TIMEOUT_MS = 2000, PROBE_RESPONSE_BYTES = 1024, KEPT_NAME_BYTES = 64 };
-
-#define STAGED_DIR LAYOUT_MEMBER_DIR ".converted"
-#define KEPT_DIR   LAYOUT_MEMBER_DIR ".etcd"
+enum { PROBE_TIMEOUT_MS = 2000, PROBE_RESPONSE_BYTES = 1024 };
 
 struct swap {
     const struct options *flags;
     struct error *error;
-    int data_dir_fd;
-    char staged[PATH_MAX];
+    struct startup *startup;
 };
 
 /* ---- the other members ---- */
@@ -75,7 +70,7 @@ static enum exit_code blank_majority_check(const struct swap *s)
     struct membership listed;
     struct error ignored;
     enum exit_code code = EXIT_CODE_OK;
-    if (!flags->bootstrap_with_majority || layout_has_own_data(flags->member_dir))
+    if (!flags->bootstrap_with_majority || s->startup->record->state != STATE_EMPTY)
         return code;
     membership_init(&listed);
     if (membership_parse_initial(&listed, flags->initial_cluster, "", &ignored) == MEMBERSHIP_OK) {
@@ -88,30 +83,7 @@ static enum exit_code blank_majority_check(const struct swap *s)
     return code;
 }
 
-/* ---- the directories ---- */
-
-static enum exit_code rename_fail(const struct swap *s, const char *what)
-{
-    return FAIL(s->error, EXIT_CODE_IO, "cannot %s in %.200s: %s", what, s->flags->data_dir,
-                strerror(errno));
-}
-
-/* Step 3. The first sync orders it after an exchange that an earlier process did not sync. */
-static enum exit_code etcd_files_keep(const struct swap *s)
-{
-    char name[KEPT_NAME_BYTES] = KEPT_DIR;
-    if (!layout_has_etcd_data(s->staged))
-        return EXIT_CODE_OK;
-    for (unsigned n = 2; faccessat(s->data_dir_fd, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0; n++)
-        snprintf(name, sizeof name, KEPT_DIR "-%u", n);
-    if (fsync(s->data_dir_fd) != 0 ||
-        renameat(s->data_dir_fd, STAGED_DIR, s->data_dir_fd, name) != 0 ||
-        fsync(s->data_dir_fd) != 0)
-        return rename_fail(s, "rename " STAGED_DIR);
-    LOG_WARNF("etcd's files are kept unchanged; going back to them loses all later writes",
-              log_text("data-dir", s->flags->data_dir), log_text("etcd-files", name));
-    return EXIT_CODE_OK;
-}
+/* ---- the conversion ---- */
 
 static enum exit_code directory_replace(const struct swap *s, struct convert *c)
 {
@@ -125,19 +97,17 @@ static enum exit_code directory_replace(const struct swap *s, struct convert *c)
     LOG_INFOF("converting etcd's data directory", log_id("cluster", source.cluster_id),
               log_id("member", source.member_id), log_number("index", source.applied.index),
               log_number("later-entries", source.entry_count));
-    directory_remove(s->staged); /* never served, and etcd may have run since */
     code = convert_write(c);
     if (code != EXIT_CODE_OK)
         return code;
-    if (syscall_exchange(s->data_dir_fd, STAGED_DIR, LAYOUT_MEMBER_DIR) == 0)
-        return etcd_files_keep(s);
-    code = rename_fail(s, "exchange " LAYOUT_MEMBER_DIR " with " STAGED_DIR);
-    error_append(s->error, ". Use `holdfastctl snapshot restore` instead");
-    directory_remove(s->staged);
-    return code;
+    int err =
+        lifecycle_run(s->startup->io, s->flags->member_dir,
+                      &(struct lifecycle_event){ .kind = EVENT_CONVERTED }, s->startup->record);
+    if (err != 0)
+        return node_directory_error(s->flags->member_dir, err, s->error);
+    LOG_WARNF("etcd's files are kept unchanged; going back to them loses all later writes");
+    return EXIT_CODE_OK;
 }
-
-/* ---- the conversion ---- */
 
 static enum exit_code start_check(const struct swap *s)
 {
@@ -145,7 +115,7 @@ static enum exit_code start_check(const struct swap *s)
     if (flags->standby_of[0] != '\0' || flags->fork_of[0] != '\0')
         return FAIL(s->error, EXIT_CODE_FOREIGN_DATA,
                     "a standby or fork gets its data from its source; choose another --data-dir");
-    if (directory_is_link_or_mount(flags->member_dir))
+    if (layout_is_link_or_mount(flags->member_dir))
         return FAIL(s->error, EXIT_CODE_FOREIGN_DATA,
                     "it is a mount point or a symbolic link; mount or link its parent instead");
     return EXIT_CODE_OK;
@@ -158,13 +128,14 @@ static int64_t lease_ttl_min_s(const struct options *flags)
     return (int64_t)((heartbeats * flags->heartbeat_interval_ms + 999) / 1000);
 }
 
-static enum exit_code convert_run(const struct swap *s, const struct operator_keys *encryption)
+static enum exit_code convert_run(const struct swap *s)
 {
     const struct loop_options loop_options = loop_options_offline(1);
     struct convert_options options = {
-        .directory = { .member_dir = s->staged,
+        .directory = { .member_dir = s->flags->member_dir,
+                       .is_staged = true,
                        .encryption_key = s->flags->encryption_key,
-                       .operator_keys = encryption },
+                       .operator_keys = s->startup->encryption },
         .etcd_member_dir = s->flags->member_dir,
         .wal_dir = s->flags->wal_dir,
         .lease_ttl_min_s = lease_ttl_min_s(s->flags),
@@ -208,24 +179,15 @@ static enum exit_code stray_log_check(const struct options *flags, struct error 
                 flags->member_dir);
 }
 
-enum exit_code swap_if_etcd(const struct options *flags, const struct operator_keys *encryption,
-                            struct error *error)
+enum exit_code swap_if_etcd(struct startup *startup, struct error *error)
 {
-    struct swap s = { .flags = flags, .error = error };
-    if (snprintf(s.staged, sizeof s.staged, "%s/" STAGED_DIR, flags->data_dir) >= PATH_MAX)
-        return FAIL(error, EXIT_CODE_USAGE, "the path of --data-dir is too long");
-    bool is_etcd = layout_has_etcd_data(flags->member_dir);
-    if (!is_etcd && !layout_has_etcd_data(s.staged)) {
+    const struct options *flags = startup->flags;
+    const struct swap s = { .flags = flags, .error = error, .startup = startup };
+    if (!layout_has_etcd_data(flags->member_dir)) {
         enum exit_code code = stray_log_check(flags, error);
         return code == EXIT_CODE_OK ? blank_majority_check(&s) : code;
     }
-    s.data_dir_fd = open(flags->data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    enum exit_code code =
-        s.data_dir_fd < 0 ? rename_fail(&s, "list the files") : etcd_files_keep(&s);
-    if (code == EXIT_CODE_OK && is_etcd)
-        code = convert_run(&s, encryption);
-    if (s.data_dir_fd >= 0)
-        close(s.data_dir_fd);
+    enum exit_code code = convert_run(&s);
     if (code != EXIT_CODE_OK)
         error_wrap(error, "cannot convert etcd's data in %.200s", flags->member_dir);
     return code;

@@ -48,6 +48,12 @@ static bool trusts_system_cas(const struct options_tls *tls)
     return tls->client_cert_auth && tls->ca_file[0] == '\0';
 }
 
+bool unsafe_accepts_any_peer(const struct options *options, const struct addr_listen *members)
+{
+    return has_plain_port(members, options->listen_peer_urls.count) ||
+           (options->peer_tls.ca_file[0] == '\0' && !options->peer_tls.client_cert_auth);
+}
+
 void unsafe_warnings(const struct options *options, const struct addr_listen *clients,
                      const struct addr_listen *members, const char *ret_texts[UNSAFE_COUNT_MAX + 1])
 {

@@ -95,7 +95,7 @@ struct bootstrap {
 /* What the caller must do now. */
 struct bootstrap_effects {
     bool save;        /* write save_bytes to the identity, then call bootstrap_on_saved */
-    bool save_formed; /* with identity.formed set to this */
+    bool save_formed; /* the disk has then formed */
     struct slice save_bytes;
     bool announce_all;    /* send `announce` to every member whose link is up */
     uint64_t announce_to; /* send `announce` to this member only; 0: to none */

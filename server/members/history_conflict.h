@@ -14,7 +14,7 @@
  *  4. The peer's cluster was bootstrapped before ours. Nothing else distinguishes a disk that
  *     returns from the blank one that stood in for it, once both clusters have grown.
  *
- * With --restore-if-empty, a member without a leader also yields to a later timeline of its own
+ * With --if-empty=restore, a member without a leader also yields to a later timeline of its own
  * history that does not know its disk. It had left the cluster before that was restored, and the
  * restore has listed it again. A restore of the latest state is provisional until it has superseded
  * its timeline, since it cannot have acknowledged a write before. It yields to the cluster that it
@@ -36,8 +36,8 @@ struct history_conflict_self {
     struct slice incarnation;
     uint64_t epoch;
     uint32_t timeline;
-    bool follows_restores;   /* it has --restore-if-empty, and no leader */
-    bool is_provisional;     /* it has --restore-if-empty, and such a restore */
+    bool follows_restores;   /* it has --if-empty=restore, and no leader */
+    bool is_provisional;     /* it has --if-empty=restore, and such a restore */
     uint64_t restored_epoch; /* of the cluster that a provisional restore came from */
     uint64_t restored_index; /* as in peer_hello */
     bool is_formed;

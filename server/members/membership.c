@@ -356,6 +356,7 @@ static Holdfastpb__MemberRecord *member_to_pb(const struct membership_member *fr
     pb->zone = pb_string(from->zone);
     pb->leader_priority = from->leader_priority;
     pb->in_maintenance = from->is_in_maintenance;
+    pb->generation = from->generation;
     pb->from_etcd = from->is_from_etcd;
     pb->unarchived_index = from->unarchived_index;
     if (from->has_incarnation) {
@@ -420,6 +421,7 @@ static bool member_of_pb(const Holdfastpb__MemberRecord *pb, uint64_t id_before,
         .zone = pb->zone,
         .leader_priority = pb->leader_priority,
         .is_in_maintenance = pb->in_maintenance,
+        .generation = pb->generation,
         .is_from_etcd = pb->from_etcd,
         .unarchived_index = pb->unarchived_index,
     };

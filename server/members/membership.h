@@ -60,6 +60,7 @@ struct membership_member {
     struct membership_urls client;
     bool has_incarnation;
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES]; /* incarnation of its data directory (I7a) */
+    uint32_t generation;                               /* of it; MEMBER_MOVE begins the next */
     unsigned roles;                                    /* bits of enum raft_member_role; not 0 */
     enum auto_promote auto_promote;                    /* for a learner */
     uint64_t replaces;   /* removed in the step that promotes this member; 0: none */

@@ -119,6 +119,21 @@ static enum etcd_error urls_set(struct membership *m, const struct member_change
     return error_of(membership_put(m, &member));
 }
 
+/* Of two copies that ask to move, only the first succeeds. */
+static enum etcd_error member_move(struct membership *m, const struct member_change *change)
+{
+    enum etcd_error error = urls_set(m, change);
+    if (error != ETCD_OK)
+        return error;
+    struct membership_member member = *membership_by_id(m, change->id);
+    if (member.generation++ != change->generation)
+        return ETCD_E_MEMBER_NOT_FOUND;
+    if (member.roles == RAFT_VOTER)
+        member.auto_promote = AUTO_PROMOTE_HIDDEN;
+    member.roles = RAFT_LEARNER;
+    return error_of(membership_put(m, &member));
+}
+
 static enum etcd_error maintenance_set(struct membership *m, const struct member_change *change)
 {
     const struct membership_member *known = membership_by_id(m, change->id);
@@ -168,6 +183,8 @@ static enum etcd_error change_one(struct membership *m, const struct member_chan
         return membership_remove(m, change->id) ? ETCD_OK : ETCD_E_MEMBER_NOT_FOUND;
     case MEMBER_SET_PEER_URLS:
         return urls_set(m, change);
+    case MEMBER_MOVE:
+        return member_move(m, change);
     case MEMBER_SET_MAINTENANCE:
         return maintenance_set(m, change);
     case MEMBER_WANT_WITNESS:
@@ -325,6 +342,7 @@ enum membership_err membership_restored(const struct membership *archived,
     ret_next->config_index = 0;
     for (uint32_t i = 0; i < ret_next->member_count; i++) {
         ret_next->members[i].has_incarnation = ret_next->members[i].is_from_etcd = false;
+        ret_next->members[i].generation = 0;
         ret_next->members[i].unarchived_index = 0;
     }
     return MEMBERSHIP_OK;

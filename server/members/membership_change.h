@@ -33,16 +33,18 @@ enum member_change_type {
     MEMBER_REMOVE_WITNESS, /* ignores `id`; it is no longer wanted either */
     MEMBER_ADD_WITNESS,    /* only by the leader itself, which has stored its record 0 */
     MEMBER_FORGET_WITNESS, /* only by the leader itself, which has closed the former witness */
+    MEMBER_MOVE,           /* only by the leader itself: new URLs and generation, as a learner */
 };
 
 struct member_change {
     enum member_change_type type;
     uint64_t id;                    /* not 0 */
-    struct membership_urls peer;    /* for adds and MEMBER_SET_PEER_URLS */
+    struct membership_urls peer;    /* for adds, MEMBER_SET_PEER_URLS and MEMBER_MOVE */
     enum auto_promote auto_promote; /* for MEMBER_ADD_LEARNER */
     uint64_t replaces;              /* for a learner with auto_promote; 0: none */
     uint64_t succeeds; /* for adds: a removed member whose pending replacement now replaces this */
     const char *name;  /* with `succeeds`: that member's, which this one keeps; NULL: none */
+    uint32_t generation;    /* for MEMBER_MOVE: the one that it ends */
     bool is_self_joined;    /* for a learner with auto_promote */
     bool is_in_maintenance; /* for MEMBER_SET_MAINTENANCE */
 };

@@ -88,6 +88,7 @@ static bool fill_security(const struct api *api, struct arena *a,
         return false;
     holdfastpb__security_stats__init(to->security);
     to->security->has_auth = api_auth(api)->is_enabled;
+    to->security->accepts_any_peer = api->options.accepts_any_peer;
     to->security->has_backup_keys = keys && keys->recipient_count > 0;
     return true;
 }

@@ -3,19 +3,12 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/bytes.h"
 #include "base/log.h"
 #include "server/keyspace/access.h"
 #include "server/keyspace/users.h"
 #include "server/node/min_point.h"
 #include "server/node/replica/state.h"
-#include "storage/disk/whole_file.h"
-
-/* The file holds the data directory's incarnation and the member ID (0 for a standby), so it is not
- * valid for any other directory or role. */
-enum { FILE_BYTES = INCARNATION_BYTES + sizeof(uint64_t) };
-static const char file_name[] = CAUGHT_UP_FILE;
-static const char temp_name[] = CAUGHT_UP_FILE ".new";
+#include "server/node/replica/transition.h"
 
 #define AUTH_STATE_ROW(constant, name, refusal) [constant] = { name, refusal },
 static const struct {
@@ -28,8 +21,7 @@ struct node_auth_state {
     struct node *node;
     enum auth_state state; /* before the overrides in current_state */
     enum auth_state logged;
-    bool has_file;
-    bool is_inherited; /* this standby's data replaces a directory that had caught up */
+    bool has_caught_up; /* in its current role, according to the record */
     bool is_saving;
     bool is_superseded; /* a member has newer users and roles, which we have yet to apply */
     bool is_held;
@@ -38,72 +30,28 @@ struct node_auth_state {
     struct timer leader_wait;
     struct read catch_up;
     struct reads deferred; /* waiting in node_await_auth */
-    struct io_job save;
-    uint8_t content[FILE_BYTES]; /* of the file; constant, so the job may read it */
-    int save_err;
+    struct record_update save;
 };
 
-/* ---- the `caught-up` file ---- */
+/* ---- the node record ---- */
 
-static void content_encode(const struct node *node, uint8_t content[FILE_BYTES])
+static enum node_caught_up caught_up_as(const struct node *node)
 {
-    memcpy(content, node->identity.incarnation, INCARNATION_BYTES);
-    put_le64(content + INCARNATION_BYTES, node_is_read_only(node) ? 0 : node->identity.member_id);
+    return node_is_read_only(node) ? CAUGHT_UP_AS_STANDBY : CAUGHT_UP_AS_MEMBER;
 }
 
-static bool content_is_inherited(const uint8_t found[FILE_BYTES], int64_t size)
+static void save_edit(struct record_update *update, struct node_record *next)
 {
-    return size == CAUGHT_UP_INHERITED_BYTES &&
-           memcmp(found, CAUGHT_UP_INHERITED, CAUGHT_UP_INHERITED_BYTES) == 0;
+    next->caught_up = caught_up_as(LIST_ENTRY(update, struct node_auth_state, save)->node);
 }
 
-static void file_load(struct node *node)
+static void save_done(struct record_update *update, int err)
 {
-    struct node_auth_state *a = node->auth_state;
-    uint8_t found[FILE_BYTES];
-    int64_t got = whole_file_load(node->io, node->dir_fd, file_name, found, sizeof found);
-    a->has_file = got == sizeof found && memcmp(found, a->content, sizeof found) == 0;
-    a->is_inherited = node->options.start.kind == START_STANDBY && content_is_inherited(found, got);
-}
-
-/* The incarnation is not compared, since the identity may be what is damaged. */
-bool auth_state_is_inheritable(struct io *io, int dir_fd)
-{
-    struct lineage_pos point;
-    uint8_t found[FILE_BYTES];
-    if (!min_point_load(io, dir_fd, &point) || point.pos.term == 0)
-        return false;
-    int64_t got = whole_file_load(io, dir_fd, file_name, found, sizeof found);
-    return content_is_inherited(found, got) ||
-           (got == sizeof found && get_le64(found + INCARNATION_BYTES) == 0);
-}
-
-int auth_state_inherit(struct io *io, int dir_fd)
-{
-    return whole_file_replace(io, dir_fd, file_name, temp_name, slice_of_text(CAUGHT_UP_INHERITED));
-}
-
-static void save_run(struct io_job *job)
-{
-    struct node_auth_state *a = LIST_ENTRY(job, struct node_auth_state, save);
-    a->save_err = whole_file_replace(a->node->io, a->node->dir_fd, file_name, temp_name,
-                                     slice_of(a->content, sizeof a->content));
-}
-
-static void save_done(struct io_job *job)
-{
-    struct node_auth_state *a = LIST_ENTRY(job, struct node_auth_state, save);
-    a->is_saving = false;
-    if (a->save_err < 0)
-        LOG_WARNF("cannot write the file \"caught-up\": after a restart, this member will not "
+    LIST_ENTRY(update, struct node_auth_state, save)->is_saving = false;
+    if (err != 0)
+        LOG_WARNF("cannot record that this node has caught up: after a restart, it will not "
                   "serve clients until it reaches a leader",
-                  log_text("why", strerror(-a->save_err)));
-    work_end(&a->node->work, WORK_JOB);
-}
-
-int node_auth_state_reset(struct node *node)
-{
-    return whole_file_replace(node->io, node->dir_fd, file_name, temp_name, slice_of_text(""));
+                  log_text("why", record_strerror(err)));
 }
 
 /* ---- state transitions ---- */
@@ -138,7 +86,7 @@ static void state_enter(struct node_auth_state *a, enum auth_state state)
     state_log(a);
 }
 
-/* Changes to users and roles are applied only once they are durable locally, so the file never
+/* Changes to users and roles are applied only once they are durable locally, so the record never
  * claims more of them than is on disk. */
 void node_auth_state_on_caught_up(struct node *node)
 {
@@ -148,10 +96,11 @@ void node_auth_state_on_caught_up(struct node *node)
     a->is_superseded = false;
     if (a->state != AUTH_STATE_CAUGHT_UP)
         state_enter(a, AUTH_STATE_CAUGHT_UP);
-    if (a->has_file || node->is_draining || node->has_failed)
+    if (a->has_caught_up || node->is_draining || node->has_failed)
         return;
-    a->has_file = a->is_saving = true;
-    node_job_begin(node, &a->save, save_run, save_done);
+    a->has_caught_up = a->is_saving = true;
+    a->save = (struct record_update){ .edit = save_edit, .done = save_done };
+    node_record_update(node, &a->save);
 }
 
 void node_auth_state_on_superseded(struct node *node)
@@ -228,14 +177,13 @@ static enum auth_state initial_state(const struct node *node)
         return AUTH_STATE_FORK;
     if (node->repair.state != REPAIR_NONE)
         return AUTH_STATE_REPAIRING;
-    return node->auth_state->has_file ? AUTH_STATE_RESTARTED : AUTH_STATE_NEW;
+    return node->auth_state->has_caught_up ? AUTH_STATE_RESTARTED : AUTH_STATE_NEW;
 }
 
 void node_auth_state_begin(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
-    content_encode(node, a->content);
-    file_load(node);
+    a->has_caught_up = node->record.caught_up == caught_up_as(node);
     state_enter(a, initial_state(node));
     a->last_change_index = last_change_index(node);
     /* A standby may have enforced that change and crashed before recording it. */
@@ -247,7 +195,8 @@ void node_auth_state_begin(struct node *node)
 
 bool node_auth_state_has_ever_caught_up(const struct node *node)
 {
-    return node->auth_state->has_file || node->auth_state->is_inherited;
+    return node->auth_state->has_caught_up || (node->options.start.kind == START_STANDBY &&
+                                               node->record.caught_up == CAUGHT_UP_INHERITED);
 }
 
 bool node_auth_state_is_stable(const struct node *node)

@@ -4,12 +4,12 @@
  *
  * The state becomes known in one of three cases, and stays known until the process exits:
  *   1. The node catches up: a member completes a ReadIndex, or a standby reaches the end of its
- *      source. The file `caught-up` records that this data directory has done so in its current
+ *      source. The node record notes that this data directory has done so in its current
  *      role. A standby that becomes a member must therefore catch up again.
  *   2. The node has no leader or source one election timeout after starting, but its data directory
  *      has caught up before, is not being repaired, and holds no unapplied change to users or
  *      roles. It then enforces what it enforced before the restart, like a partitioned follower.
- *   3. The node is a fork (--fork-of): a read-only copy that is fully restored before it starts.
+ *   3. The node is a fork (--stop-at): a read-only copy that is fully restored before it starts.
  * In the first two cases, a standby must also have reached its minimum recovery point (min_point.h)
  * and probed its configured members (server/backup/standby/probe.h). If that point is invalidated,
  * it rejects clients as if it had lost data.
@@ -24,18 +24,12 @@
  * requests, not even to disarm its CORRUPT alarm. Nor does a standby that learns that the cluster
  * was restored or failed over, or has newer users or roles.
  *
- * Thread:   the event loop; node_auth_state_begin blocks.
- * Errors:   a missing, unreadable or foreign `caught-up` file only rules out case 2. */
+ * Thread:   the event loop.
+ * Errors:   a failure to write the record only rules out case 2. */
 #ifndef SERVER_NODE_AUTH_STATE_H
 #define SERVER_NODE_AUTH_STATE_H
 
 #include "server/node/replica/module.h"
-
-#define CAUGHT_UP_FILE "caught-up"
-
-/* The file's contents from auth_state_inherit until the directory has caught up itself. */
-#define CAUGHT_UP_INHERITED "inherited\n"
-enum { CAUGHT_UP_INHERITED_BYTES = sizeof CAUGHT_UP_INHERITED - 1 };
 
 /* The lifecycle states that control admission: the constant, its name in log messages, and the
  * error returned to clients. tests/e2e/test_authorisation_matrix.py reads this table, and fails
@@ -75,21 +69,10 @@ void node_auth_state_hold(struct node *node, bool is_held);
 /* Returns the auth epoch of the applied state, whether or not that state is known. */
 uint64_t node_auth_epoch(const struct node *node);
 
-/* Durably invalidates the `caught-up` file. Call before recovery. Blocks; returns 0 or -errno. */
-int node_auth_state_reset(struct node *node);
-
-/* Whether a standby's data directory has caught up as a standby, itself or through one that it
- * replaced, and has a minimum recovery point that protects its replacement. Blocks. */
-bool auth_state_is_inheritable(struct io *io, int dir_fd);
-
-/* Records in a new copy that it replaces such a directory. It is then not an initial copy, but case
- * 2 still does not apply until it has caught up itself. Blocks; returns 0 or -errno. */
-int auth_state_inherit(struct io *io, int dir_fd) MUST_USE;
-
 /* Whether this data directory, or one that it replaced, has ever caught up in its current role. */
 bool node_auth_state_has_ever_caught_up(const struct node *node);
 
-/* Whether clients are served (or rejected as "corrupt") and no write of the `caught-up` file is in
+/* Whether clients are served (or rejected as "corrupt") and no write of the node record is in
  * progress. */
 bool node_auth_state_is_stable(const struct node *node);
 

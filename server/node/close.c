@@ -122,7 +122,7 @@ static void close_on_status(struct node *node, const struct raft_status *before)
 {
     uint64_t leader = node->status.leader;
     if (node->is_draining && !node->is_closing && leader != 0 && leader != before->leader &&
-        leader != node->identity.member_id)
+        leader != node->record.member_id)
         poll_in(node, 0);
 }
 

@@ -16,12 +16,10 @@ enum exit_code {
     EXIT_CODE_NO_SPACE = 6,     /* the disk is full */
     EXIT_CODE_CORRUPT = 7,      /* durable data failed verification */
     EXIT_CODE_IO = 8,           /* disk I/O error */
-    EXIT_CODE_BLANK_DISK = 9,   /* not the data directory that the cluster formed with */
     EXIT_CODE_KERNEL = 10,      /* io_uring, or a required operation, is unavailable */
     EXIT_CODE_VERSION = 11,     /* data or log written by a newer version */
     EXIT_CODE_REMOVED = 12,     /* this member was permanently removed from the cluster */
-    EXIT_CODE_REPAIR = 13,      /* damaged and marked for repair on the next start */
-    EXIT_CODE_DIVERGED = 14,    /* a standby has diverged and needs a new copy */
+    EXIT_CODE_RESTART = 13,     /* a transition or repair needs a restart, and execve failed */
 };
 
 #endif

@@ -52,7 +52,7 @@ static bool batch_append(struct node *node, const struct raft_entry *entries, ui
     uint64_t commit = raft_commit_index(node->raft);
     struct raft_msg msg = { .type = RAFT_MSG_APPEND,
                             .from = SOURCE,
-                            .to = node->identity.member_id,
+                            .to = node->record.member_id,
                             .term = node->status.term > last.term ? node->status.term : last.term };
     msg.append = (struct raft_msg_append){ .prev = { raft_term_at(node->raft, commit), commit },
                                            .entries = entries,
@@ -104,7 +104,7 @@ bool node_follow_commit_to(struct node *node, struct raft_pos pos)
     uint64_t before = raft_commit_index(node->raft);
     struct raft_msg msg = { .type = RAFT_MSG_APPEND,
                             .from = SOURCE,
-                            .to = node->identity.member_id,
+                            .to = node->record.member_id,
                             .term = node->status.term };
     if (pos.index <= before || raft_term_at(node->raft, pos.index) != pos.term)
         return false;

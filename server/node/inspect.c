@@ -21,8 +21,8 @@ bool node_debug_state(const struct node *node, struct node_debug_state *ret_stat
         return false;
     *ret_state = (struct node_debug_state){
         .node = node,
-        .cluster_id = node->identity.cluster_id,
-        .member_id = node->identity.member_id,
+        .cluster_id = node->record.cluster_id,
+        .member_id = node->record.member_id,
         .options = &node->options,
         .status = node->status,
         .raft = node->raft,

@@ -1,29 +1,16 @@
 /* Persists the log position that a standby must reach before serving. */
 #include "server/node/min_point.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
-#include "base/bytes.h"
-#include "base/checksum.h"
 #include "base/log.h"
 #include "server/members/epoch.h"
 #include "server/node/replica/state.h"
-#include "storage/disk/whole_file.h"
+#include "server/node/replica/transition.h"
 
 enum { RETRY_MS = 2000 };
 
-/* File layout; integers are little-endian. */
-enum {
-    TERM_AT = 0,
-    INDEX_AT = 8,
-    HISTORY_AT = 16,
-    CHECK_AT = HISTORY_AT + LINEAGE_BYTES,
-    RECORD_BYTES = CHECK_AT + 8,
-};
-
 static const struct raft_pos invalidated = { .term = UINT64_MAX, .index = 0 };
-static const struct raft_pos unreadable = { .term = UINT64_MAX, .index = UINT64_MAX };
 
 struct node_min_point {
     struct node *node;
@@ -34,47 +21,28 @@ struct node_min_point {
     struct lineage entered; /* the applied epoch, */
     uint64_t entered_index; /* and the index where it was first seen; 0: at startup */
     bool is_saving;
-    struct io_job save;
-    struct lineage_pos saving; /* owned by the running job, as are the next two */
+    struct record_update save;
     uint64_t saving_changes;
-    int save_err;
 };
 
-bool min_point_load(struct io *io, int dir_fd, struct lineage_pos *ret_point)
+static void save_edit(struct record_update *update, struct node_record *next)
 {
-    uint8_t record[RECORD_BYTES] = { 0 };
-    int64_t got = whole_file_load(io, dir_fd, MIN_POINT_FILE, record, sizeof record);
-    *ret_point = (struct lineage_pos){ .id = lineage_decode(record + HISTORY_AT),
-                                       .pos = { .term = get_le64(record + TERM_AT),
-                                                .index = get_le64(record + INDEX_AT) } };
-    return got == -ENOENT || (got == sizeof record && get_le64(record + CHECK_AT) ==
-                                                          checksum(slice_of(record, CHECK_AT), 0));
+    struct node_min_point *m = LIST_ENTRY(update, struct node_min_point, save);
+    next->min_point = m->point;
+    m->saving_changes = m->changes;
 }
 
-static void save_run(struct io_job *job)
+static void save_done(struct record_update *update, int err)
 {
-    struct node_min_point *m = LIST_ENTRY(job, struct node_min_point, save);
-    uint8_t record[RECORD_BYTES];
-    put_le64(record + TERM_AT, m->saving.pos.term);
-    put_le64(record + INDEX_AT, m->saving.pos.index);
-    lineage_encode(&m->saving.id, record + HISTORY_AT);
-    put_le64(record + CHECK_AT, checksum(slice_of(record, CHECK_AT), 0));
-    m->save_err = whole_file_replace(m->node->io, m->node->dir_fd, MIN_POINT_FILE,
-                                     MIN_POINT_FILE ".new", slice_of(record, sizeof record));
-}
-
-static void save_done(struct io_job *job)
-{
-    struct node_min_point *m = LIST_ENTRY(job, struct node_min_point, save);
+    struct node_min_point *m = LIST_ENTRY(update, struct node_min_point, save);
     m->is_saving = false;
-    if (m->save_err == 0) {
+    if (err == 0) {
         m->durable_changes = m->saving_changes;
     } else {
         m->retry_ms = io_now_ms(m->node->io) + RETRY_MS;
-        LOG_WARNF("cannot write the file \"" MIN_POINT_FILE "\"; retrying",
-                  log_text("why", strerror(-m->save_err)));
+        LOG_WARNF("cannot record the position that this standby must reach; retrying",
+                  log_text("why", record_strerror(err)));
     }
-    work_end(&m->node->work, WORK_JOB);
 }
 
 struct lineage_pos node_lineage_applied(const struct node *node)
@@ -82,7 +50,7 @@ struct lineage_pos node_lineage_applied(const struct node *node)
     return (struct lineage_pos){ *node_lineage(node), node_machine_state(node)->applied };
 }
 
-/* The point is invalidated or unreadable, so the standby cannot serve clients in any epoch. */
+/* The point is invalidated, so the standby cannot serve clients in any epoch. */
 static bool is_invalid(const struct node_min_point *m)
 {
     return m->point.pos.term == UINT64_MAX;
@@ -95,11 +63,7 @@ void node_min_point_begin(struct node *node)
     if (node->options.start.kind == START_FORK)
         return;
     m->entered = applied.id;
-    if (!min_point_load(node->io, node->dir_fd, &m->point)) {
-        LOG_ERRORF("cannot read the file \"" MIN_POINT_FILE
-                   "\": as a standby, this node will not serve clients");
-        m->point = (struct lineage_pos){ .id = applied.id, .pos = unreadable };
-    }
+    m->point = node->record.min_point;
     if (node_is_read_only(node))
         node_min_point_raise_to(node, &applied);
 }
@@ -199,9 +163,7 @@ void node_min_point_invalidate(struct node *node)
 
 bool node_min_point_is_invalidated(const struct node *node)
 {
-    struct raft_pos pos = node_min_point(node);
-    return node_is_read_only(node) && pos.term == invalidated.term &&
-           pos.index == invalidated.index;
+    return node_is_read_only(node) && is_invalid(node->min_point);
 }
 
 static void min_point_on_turn(struct node *node)
@@ -220,9 +182,8 @@ static void min_point_on_turn(struct node *node)
         io_now_ms(node->io) < m->retry_ms)
         return;
     m->is_saving = true;
-    m->saving = m->point;
-    m->saving_changes = m->changes;
-    node_job_begin(node, &m->save, save_run, save_done);
+    m->save = (struct record_update){ .edit = save_edit, .done = save_done };
+    node_record_update(node, &m->save);
 }
 
 /* Flushes after a switch to another epoch. Otherwise a restart could find the store in the old

@@ -6,24 +6,17 @@
  * last change to users or roles that it has received. A demoted member records the start of the
  * epoch that superseded it. The point only moves forward in the order defined by lineage.h, is
  * made durable before any role change, and outlives the data directory
- * (server/daemon/standby_data.h). Members keep it but are not bound by it; for forks it is zero.
+ * (server/lifecycle/rule.c). Members keep it but are not bound by it; for forks it is zero.
  *
- * Thread:   the event loop; node_min_point_begin blocks.
- * Errors:   an unreadable file is treated as a point that is never reached. A failed write is
- *           logged and retried. */
+ * Thread:   the event loop.
+ * Errors:   a failed write is logged and retried. */
 #ifndef SERVER_NODE_MIN_POINT_H
 #define SERVER_NODE_MIN_POINT_H
 
 #include "server/node/node.h"
 #include "server/node/replica/module.h"
 
-#define MIN_POINT_FILE "min-recovery-point"
-
 extern const struct node_module node_min_point_module;
-
-/* Reads the file from a data directory that is not in use. A missing file yields zero. Returns
- * false if it is unreadable. Blocks. */
-bool min_point_load(struct io *io, int dir_fd, struct lineage_pos *ret_point) MUST_USE;
 
 /* Call once, after recovery. */
 void node_min_point_begin(struct node *node);
@@ -41,7 +34,7 @@ struct lineage_pos node_lineage_required(const struct node *node);
  * has it. */
 struct lineage_pos node_lineage_received(const struct node *node);
 
-/* Both ignore a position that is not later. `pos` refers to an entry for this node's log. The file
+/* Both ignore a position that is not later. `pos` refers to an entry for this node's log. It
  * is written in the background. */
 void node_min_point_raise(struct node *node, struct raft_pos pos);
 void node_min_point_raise_to(struct node *node, const struct lineage_pos *point);

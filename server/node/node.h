@@ -8,7 +8,7 @@
  * Thread:   the event loop; only node_open blocks.
  * Bounds:   see node_options.
  * Errors:   a fatal error is reported once, through on_fatal. After that the node sends and writes
- *           nothing: it is fail-stop (I6). After EXIT_CODE_REPAIR, the process should be restarted
+ *           nothing: it is fail-stop (I6). After EXIT_CODE_RESTART, the process should be restarted
  *           immediately. */
 #ifndef SERVER_NODE_NODE_H
 #define SERVER_NODE_NODE_H
@@ -17,6 +17,7 @@
 #include "base/histogram.h"
 #include "rpc/peer/peer.h"
 #include "rpc/wire/addr.h"
+#include "server/lifecycle/rule.h"
 #include "server/members/membership_change.h"
 #include "server/members/placement.h"
 #include "server/members/start_over.h"
@@ -54,12 +55,13 @@ struct node_options {
     uint32_t leader_priority;
     uint64_t listed_id;             /* the native cluster ID that --initial-cluster implies */
     uint64_t token_hash;            /* of --initial-cluster-token */
-    bool may_restore;               /* --restore-if-empty applies to this node */
+    bool may_restore;               /* --if-empty=restore applies to this node */
     bool only_joins;                /* blank, under a provisional identity; it never bootstraps */
     bool bootstraps_with_majority;  /* of the initial members, instead of all */
     const char *root_password_hash; /* for cluster/root_user.h; borrowed; "": none */
-    bool auto_join;                 /* a blank initial member also asks to join (cluster/blank.h) */
-    bool auto_replace;              /* the leader replaces a member that has lost its disk */
+    struct lifecycle_flags lifecycle;
+    bool has_source; /* --standby-of */
+    bool has_backup_keys;
     uint64_t replace_after_ms;      /* a spare replaces a voter silent for this long; 0: never */
     uint64_t scrub_interval_ms;     /* between the starts of two passes over the store; 0: never */
     uint32_t learners_max;          /* limit on the number of learners */
@@ -68,7 +70,9 @@ struct node_options {
     const struct addr_listen *peer_addrs;
     struct wire_filter *peer_filter; /* peer TLS; NULL: no peer URL uses https */
     size_t peer_addr_count;
-    uint32_t peer_unidentified_max; /* peer_options.unidentified_max */
+    const char *const *listen_peer_urls; /* parallel to peer_addrs */
+    bool has_default_peer_url;           /* --initial-advertise-peer-urls is not set */
+    uint32_t peer_unidentified_max;      /* peer_options.unidentified_max */
     bool is_new_cluster; /* the operator has listed `initial` as the members of a new cluster */
     uint32_t heartbeat_ms;
     uint32_t election_timeout_ms;
@@ -299,8 +303,8 @@ const struct machine_alarms *node_alarms(const struct node *node);
 const struct replication_slots *node_repl_slots(const struct node *node);
 const struct succession *node_succession(const struct node *node);
 const struct lineage *node_lineage(const struct node *node);
-bool node_was_restored_to_latest(const struct node *node); /* storage/disk/identity.h */
-/* Whether a restored state, if the node has one, may come from --restore-if-empty. A member that
+bool node_was_restored_to_latest(const struct node *node); /* server/lifecycle/record.h */
+/* Whether a restored state, if the node has one, may come from --if-empty=restore. A member that
  * has joined since cannot tell, but holds only a copy. */
 bool node_restores_itself(const struct node *node);
 const struct membership *node_membership(const struct node *node); /* as applied */

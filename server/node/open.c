@@ -8,7 +8,6 @@
 
 #include "base/log.h"
 #include "server/members/bootstrap.h"
-#include "server/members/initial_members.h"
 #include "server/node/auth_state.h"
 #include "server/node/min_point.h"
 #include "server/node/peers.h"
@@ -23,6 +22,7 @@
 #include "server/node/replica/repair.h"
 #include "server/node/replica/snapshot_send.h"
 #include "server/node/replica/state.h"
+#include "server/node/replica/transition.h"
 #include "storage/disk/keyring.h"
 #include "storage/snapshot/switch.h"
 
@@ -43,20 +43,13 @@ static const struct core_effects effects = {
 static enum exit_code open_directory(struct node *node, struct error *error)
 {
     const char *path = node->options.data_dir;
-    node->dir_fd = identity_dir_open(node->io, path);
+    node->dir_fd = layout_dir_create(node->io, path);
     if (node->dir_fd < 0)
         return node_error_set(error, node->dir_fd == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
                               "cannot create or open the data directory", path,
                               strerror(-node->dir_fd));
-    enum identity_err err = identity_lock(node->io, node->dir_fd, &node->lock_fd);
-    if (err == IDENTITY_E_LOCKED)
-        return node_error_set(
-            error, EXIT_CODE_LOCKED_DATA, "cannot use the data directory", path,
-            "it is in use by another process; stop that process, or choose another --data-dir");
-    return err == IDENTITY_OK
-               ? EXIT_CODE_OK
-               : node_error_set(error, EXIT_CODE_IO, "cannot lock the data directory", path,
-                                identity_strerror(err));
+    node->lock_fd = node->io->ops->file_lock(node->io, node->dir_fd, LAYOUT_LOCK_FILE);
+    return node->lock_fd >= 0 ? EXIT_CODE_OK : node_directory_error(path, node->lock_fd, error);
 }
 
 static const char *keyring_error_text(enum keyring_err err, bool is_wanted)
@@ -79,7 +72,7 @@ static enum exit_code open_keys(struct node *node, bool is_blank, struct error *
     enum keyring_err err =
         keyring_load(node->io, node->dir_fd, owner ? owner : &no_keys, &node->keys, &is_outdated);
     if (!is_blank)
-        err = keyring_check(err, &node->keys, node->identity.keys_id);
+        err = keyring_check(err, &node->keys, node->record.keys_id);
     if (err == KEYRING_E_ABSENT && !owner)
         return EXIT_CODE_OK;
     if (err == KEYRING_E_ABSENT && is_blank)
@@ -98,169 +91,126 @@ static enum exit_code open_keys(struct node *node, bool is_blank, struct error *
                           keyring_error_text(err, owner != NULL));
 }
 
-static enum exit_code save_identity(struct node *node, struct error *error)
-{
-    enum identity_err err = identity_save(node->io, node->dir_fd, &node->identity);
-    if (err == IDENTITY_OK)
-        return EXIT_CODE_OK;
-    return node_error_set(error, err == IDENTITY_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                          "cannot write to the data directory", node->options.data_dir,
-                          identity_strerror(err));
-}
-
-static enum exit_code file_error(const struct node *node, int err, struct error *error)
-{
-    return node_error_set(error, err == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                          "cannot use the data directory", node->options.data_dir, strerror(-err));
-}
-
-static enum exit_code initial_save(struct node *node, struct error *error)
-{
-    int err = initial_members_save(node->io, node->dir_fd, node->options.initial);
-    return err == 0 ? EXIT_CODE_OK : file_error(node, err, error);
-}
-
-static bool lacks_directory(struct node *node, const char *name)
-{
-    int fd = node->io->ops->dir_open(node->io, node->dir_fd, name, 0);
-    if (fd >= 0)
-        node->io->ops->file_close(node->io, fd);
-    return fd == -ENOENT;
-}
-
+/* lifecycle_start has deleted the files of any earlier incarnation. */
 static enum exit_code create_identity(struct node *node, struct error *error)
 {
+    static const struct lifecycle_event started = { .kind = EVENT_STARTED };
+    struct node_record *r = &node->record;
     enum exit_code code = open_keys(node, true, error);
-    if (code == EXIT_CODE_OK && node->options.start.kind != START_JOIN)
-        code = initial_save(node, error);
     if (code != EXIT_CODE_OK)
         return code;
-    node->identity.cluster_id = node->options.initial_cluster_id;
-    node->identity.member_id = node->options.initial_member_id;
-    node->identity.joined = node->options.start.kind == START_JOIN;
-    node->identity.was_created_empty =
-        lacks_directory(node, "journal") && lacks_directory(node, STORE_DIR);
-    node->identity.keys_id = keyring_id(&node->keys);
-    node_random_fill(node->io, node->identity.incarnation, INCARNATION_BYTES);
-    return save_identity(node, error);
+    r->cluster_id = node->options.initial_cluster_id;
+    r->member_id = node->options.initial_member_id;
+    r->keys_id = keyring_id(&node->keys);
+    r->bootstrap_bytes = r->initial_members_bytes = r->location = 0;
+    node_random_fill(node->io, r->incarnation, INCARNATION_BYTES);
+    int err = 0;
+    if (r->state == STATE_ADMITTED)
+        lifecycle_apply(lifecycle_rule(r, node->options.lifecycle, &started), &started, r, r);
+    else
+        err = record_set_initial_members(r, node->options.initial);
+    return err == 0 ? node_record_save(node, error)
+                    : node_directory_error(node->options.data_dir, err, error);
 }
 
-/* Returns the member ID that a role change assigns, or 0 to keep the current one. A standby's ID is
- * one that no member can have. */
+/* Returns the member ID that goes with the node's state. */
 static uint64_t wanted_id(const struct node *node)
 {
-    switch (node->options.start.kind) {
-    case START_STANDBY:
-        return identity_replica_id(node->identity.incarnation);
-    case START_PROMOTED:
+    const struct node_record *r = &node->record;
+    if (node->options.start.kind == START_STANDBY)
+        return record_standby_id(r);
+    if (r->state == STATE_PROMOTED && node->options.initial_member_id != 0)
         return node->options.initial_member_id;
-    case START_LATE_JOIN:
-        return node->options.start.late_join.member_id;
-    case START_MEMBER:
-    case START_JOIN:
-    case START_FORK:
-        break;
-    }
-    return 0;
-}
-
-/* Sibling promotions share terms and member IDs, so a joining standby's data, and any earlier
- * catch-up under this ID, may belong to a different cluster from the one that it is entering. Both
- * are durably invalidated before the identity changes; a crash in between repeats this step.
- * Recovery then acts on the repair marker. */
-static enum exit_code invalidate_standby(struct node *node, struct error *error)
-{
-    const struct repair_marker marker = { .state = REPAIR_QUARANTINE,
-                                          .cause = REPAIR_CAUSE_UNVERIFIED };
-    int err = node_auth_state_reset(node);
-    enum repair_marker_err marked = REPAIR_MARKER_OK;
-    if (err == 0 && node->options.start.kind == START_LATE_JOIN)
-        marked = repair_marker_save(node->io, node->dir_fd, &marker);
-    if (err == 0 && marked == REPAIR_MARKER_OK)
-        return EXIT_CODE_OK;
-    bool is_full = marked == REPAIR_MARKER_E_NOSPACE || err == -ENOSPC;
-    return node_error_set(error, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                          "cannot write to the data directory", node->options.data_dir,
-                          err != 0 ? strerror(-err) : repair_marker_strerror(marked));
+    return r->state == STATE_REJOINING ? r->assigned.member_id : r->member_id;
 }
 
 /* A node that changes between member and standby takes a new ID, and is not bound by the votes that
- * it cast under the old one. */
+ * it cast under the old one.
+ *
+ * Sibling promotions share terms and member IDs, so a joining standby's data may belong to a
+ * different cluster from the one that it is entering. Such data is marked for recovery to discard
+ * before the record changes; a crash in between repeats this step. */
 static enum exit_code adopt_id(struct node *node, struct error *error)
 {
-    struct identity *is = &node->identity;
+    const struct repair_marker marker = { .state = REPAIR_QUARANTINE,
+                                          .cause = REPAIR_CAUSE_UNVERIFIED };
+    struct node_record *r = &node->record;
     uint64_t id = wanted_id(node);
-    if (id == 0 || id == is->member_id)
+    bool discards = node_promoted_group(node) && r->promotion.discards;
+    if (id == r->member_id && !discards)
         return EXIT_CODE_OK;
-    enum exit_code code = node_is_read_only(node) ? EXIT_CODE_OK : invalidate_standby(node, error);
-    if (code != EXIT_CODE_OK)
-        return code;
-    is->member_id = id;
-    is->joined = true;
-    is->formed = node->options.start.kind != START_LATE_JOIN;
-    is->bootstrap_bytes =
-        is->formed ? bootstrap_single(id, is->incarnation, is->bootstrap).size : 0;
-    return save_identity(node, error);
+    enum repair_marker_err err = REPAIR_MARKER_OK;
+    if (discards || r->state == STATE_REJOINING)
+        err = repair_marker_save(node->io, node->dir_fd, &marker);
+    if (err != REPAIR_MARKER_OK)
+        return node_directory_error(node->options.data_dir,
+                                    err == REPAIR_MARKER_E_NOSPACE ? -ENOSPC : -EIO, error);
+    record_form_alone(r, id);
+    if (r->state == STATE_REJOINING)
+        r->bootstrap_bytes = 0;
+    r->caught_up = CAUGHT_UP_NEVER;
+    r->promotion.discards &= !discards;
+    return node_record_save(node, error);
 }
 
-/* Replaces the members in the flags with those that the directory was created with. One from an
- * earlier version has no record of them, so the flags are recorded if they fit its identity. */
+/* Replaces the members in the flags with those that the directory was created with. */
 static enum exit_code initial_restore(struct node *node, struct error *error)
 {
-    const struct identity *is = &node->identity;
+    const struct node_record *r = &node->record;
     const struct node_options *o = &node->options;
-    int err = initial_members_load(node->io, node->dir_fd, &node->initial);
-    if (err != 0 && err != -ENOENT)
-        return file_error(node, err, error);
+    const struct slice saved = slice_of(r->initial_members, r->initial_members_bytes);
+    enum membership_err err =
+        saved.size > 0 ? membership_decode(&node->initial, saved) : MEMBERSHIP_OK;
+    if (err != MEMBERSHIP_OK)
+        return node_directory_error(o->data_dir, err == MEMBERSHIP_E_NOMEM ? -ENOMEM : -EPROTO,
+                                    error);
     /* A restore from the archive keeps the cluster ID. */
-    bool fits = membership_by_id(o->initial, is->member_id) &&
-                (!is->was_created_empty || is->cluster_id == o->initial_cluster_id);
-    if (err == -ENOENT && fits)
-        return initial_save(node, error);
+    bool fits = membership_by_id(o->initial, r->member_id) &&
+                (r->origin != ORIGIN_BOOTSTRAP || r->cluster_id == o->initial_cluster_id);
     /* Each of the listed members would otherwise become a cluster of its own. */
-    if (o->is_new_cluster && !is->was_created_empty && !is->was_restored_automatically &&
-        !is->formed && node->initial.member_count < o->initial->member_count)
+    if (o->is_new_cluster && r->state == STATE_RESTORED && r->origin != ORIGIN_RESTORE_AUTOMATIC &&
+        node->initial.member_count < o->initial->member_count)
         return node_error_set(error, EXIT_CODE_FOREIGN_DATA, "cannot use the data directory",
                               o->data_dir,
                               "it was restored with fewer members than --initial-cluster lists; "
                               "pass the same --initial-cluster to the restore and to the member");
     if (!fits && o->is_new_cluster)
         LOG_INFOF("ignoring the bootstrap flags, because the data directory has been initialised",
-                  log_id("cluster", is->cluster_id), log_id("member", is->member_id));
+                  log_id("cluster", r->cluster_id), log_id("member", r->member_id));
     node->options.initial = &node->initial;
     return EXIT_CODE_OK;
 }
 
-static enum exit_code check_identity(struct node *node, struct error *error)
+/* A standby that has verified signatures must not be fed unsigned data after a mistake in its
+ * flags. */
+static enum exit_code signatures_check(struct node *node, struct error *error)
 {
-    enum exit_code code = open_keys(node, false, error);
-    if (code == EXIT_CODE_OK)
-        code = adopt_id(node, error);
-    return code != EXIT_CODE_OK || node->identity.joined ? code : initial_restore(node, error);
+    struct node_record *r = &node->record;
+    if (!node->options.has_source || r->requires_signatures == node->options.has_backup_keys)
+        return EXIT_CODE_OK;
+    if (r->requires_signatures)
+        return FAIL(error, EXIT_CODE_USAGE,
+                    "this standby follows a signed backup, but has no key to verify it: pass "
+                    "--backup-keys, or run `holdfastctl data-dir accept --unsigned %.300s`",
+                    node->options.data_dir);
+    r->requires_signatures = true;
+    return node_record_save(node, error);
 }
 
 static enum exit_code open_identity(struct node *node, struct error *error)
 {
-    enum identity_err err = identity_load(node->io, node->dir_fd, &node->identity);
-    switch (err) {
-    case IDENTITY_OK:
-        return check_identity(node, error);
-    case IDENTITY_E_ABSENT:
+    struct node_record *r = &node->record;
+    int err = record_load(node->io, node->dir_fd, r);
+    if (err != 0 && err != -ENOENT)
+        return node_directory_error(node->options.data_dir, err, error);
+    if (r->state == STATE_EMPTY || r->state == STATE_ADMITTED)
         return create_identity(node, error);
-    case IDENTITY_E_CORRUPT:
-        return node_error_set(
-            error, EXIT_CODE_CORRUPT, "cannot use the identity file in", node->options.data_dir,
-            "it is damaged; remove this member and add it again with a blank data directory");
-    case IDENTITY_E_VERSION:
-        return node_error_set(error, EXIT_CODE_VERSION, "cannot use the data directory",
-                              node->options.data_dir, identity_strerror(err));
-    case IDENTITY_E_IO:
-    case IDENTITY_E_NOSPACE:
-    case IDENTITY_E_LOCKED:
-        break;
-    }
-    return node_error_set(error, EXIT_CODE_IO, "cannot use the data directory",
-                          node->options.data_dir, identity_strerror(err));
+    enum exit_code code = signatures_check(node, error);
+    if (code == EXIT_CODE_OK)
+        code = open_keys(node, false, error);
+    if (code == EXIT_CODE_OK)
+        code = adopt_id(node, error);
+    return code != EXIT_CODE_OK || record_has_joined(r) ? code : initial_restore(node, error);
 }
 
 /* The store's directory has a fixed name within its parent (snapshot/switch.h). */
@@ -331,6 +281,10 @@ enum exit_code node_open(struct node **ret_node, const struct node_options *opti
     if (!node)
         return node_error_set(error, EXIT_CODE_FAILURE, "cannot start", "", "out of memory");
     enum exit_code code = node_start(node, error);
+    if (code == EXIT_CODE_REMOVED) {
+        const struct lifecycle_event event = node_removal_event(node, EVENT_REMOVED);
+        code = node_leave_now(node, &event, code, error);
+    }
     if (code != EXIT_CODE_OK) {
         node_halt(node);
         return code;

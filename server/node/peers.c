@@ -163,8 +163,8 @@ static struct peer_options peer_options_of(struct node *node)
     struct peer_options options = {
         .io = node->io,
         .filter = node->options.peer_filter,
-        .self = { .cluster_id = node->identity.cluster_id,
-                  .member_id = node->identity.member_id,
+        .self = { .cluster_id = node->record.cluster_id,
+                  .member_id = node->record.member_id,
                   .epoch = epoch_of(node->status.term),
                   .feature_level_max = machine_level_max(),
                   .server_version = slice_of_text(node->options.server_version) },
@@ -190,7 +190,7 @@ static struct peer_options peer_options_of(struct node *node)
         .backoff_max_ms = PEER_BACKOFF_MAX_MS,
         .handshake_timeout_ms = PEER_HANDSHAKE_TIMEOUT_MS,
     };
-    memcpy(options.self.incarnation, node->identity.incarnation, INCARNATION_BYTES);
+    memcpy(options.self.incarnation, node->record.incarnation, INCARNATION_BYTES);
     node_random_fill(node->io, options.self.run_id, sizeof options.self.run_id);
     node_modules_configure_peers(node, &options);
     return options;
@@ -221,7 +221,7 @@ static enum exit_code dial_members(struct node *node, struct error *error)
     const struct membership *m = node_config_current(node);
     bool is_from_flags = m->config_index == 0 && !node->new_cluster_due && !node_is_read_only(node);
     for (uint32_t i = 0; i < m->member_count && is_from_flags; i++) {
-        if (m->members[i].id != node->identity.member_id &&
+        if (m->members[i].id != node->record.member_id &&
             !node_config_is_linked(node, m->members[i].id))
             return FAIL(error, EXIT_CODE_USAGE, "member %s has a peer URL that cannot be dialled",
                         m->members[i].name);

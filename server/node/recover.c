@@ -65,13 +65,13 @@ static struct journal_options journal_options_of(const struct node *node)
         .segment_bytes = node->options.journal_segment_bytes,
         .batch_bytes_min = node->options.request_bytes_max + ENTRY_OVERHEAD_BYTES,
         .segment_count_max = node->options.journal_segment_count_max,
-        .cluster_id = node->identity.cluster_id,
-        .incarnation = slice_of(node->identity.incarnation, INCARNATION_BYTES),
+        .cluster_id = node->record.cluster_id,
+        .incarnation = slice_of(node->record.incarnation, INCARNATION_BYTES),
         .keys = node_keys(node),
         /* A bootstrapped member may have voted, so its journal must exist. Otherwise:
          *   1. it votes in term 5, and then loses the whole journal;
          *   2. it restarts at term 0, and votes in term 5 again (I2). */
-        .must_exist = node->identity.formed,
+        .must_exist = record_is_formed(&node->record),
         .direct = true, /* half the CPU of buffered writes (docs/internals/decisions.md) */
     };
 }
@@ -84,11 +84,11 @@ static struct journal_options journal_options_of(const struct node *node)
 static bool is_sole_member(const struct node *node)
 {
     const struct membership *group = node->new_cluster_due ? node_promoted_group(node) : NULL;
-    struct slice saved = slice_of(node->identity.bootstrap, node->identity.bootstrap_bytes);
+    struct slice saved = slice_of(node->record.bootstrap, node->record.bootstrap_bytes);
     if (group)
         return group->member_count == 1;
-    uint32_t count = bootstrap_voter_count(saved, node->identity.member_id);
-    if (count == 0 && !node->identity.joined)
+    uint32_t count = bootstrap_voter_count(saved, node->record.member_id);
+    if (count == 0 && !record_has_joined(&node->record))
         count = node->options.initial->member_count;
     return count == 1;
 }
@@ -383,9 +383,9 @@ static enum exit_code open_membership(struct node *node, const struct store_stat
     enum membership_err err = MEMBERSHIP_OK;
     if (state->membership.size > 0)
         err = membership_decode(&node->membership, state->membership);
-    else if (!node->identity.joined)
+    else if (!record_has_joined(&node->record))
         err = membership_copy(&node->membership, node->options.initial);
-    if (node->membership.member_count == 0 && !node->identity.joined)
+    if (node->membership.member_count == 0 && !record_has_joined(&node->record))
         return node_error_set(
             error, EXIT_CODE_USAGE, "cannot use the data directory", node->options.data_dir,
             "it has no member list yet; start it with its original --initial-cluster");

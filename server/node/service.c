@@ -89,13 +89,13 @@ const struct succession *node_succession(const struct node *node)
 
 bool node_was_restored_to_latest(const struct node *node)
 {
-    return node->identity.was_restored_to_latest;
+    return record_was_restored_to_latest(&node->record);
 }
 
 bool node_restores_itself(const struct node *node)
 {
     return node->options.may_restore &&
-           (node_was_restored_to_latest(node) || node->identity.joined);
+           (node_was_restored_to_latest(node) || record_has_joined(&node->record));
 }
 
 const struct lineage *node_lineage(const struct node *node)
@@ -128,7 +128,7 @@ uint64_t node_used_bytes(const struct node *node)
 
 bool node_has_corrupt_alarm(const struct node *node)
 {
-    return machine_alarm_is_on(machine_alarms(node->machine), node->identity.member_id,
+    return machine_alarm_is_on(machine_alarms(node->machine), node->record.member_id,
                                MACHINE_ALARM_CORRUPT);
 }
 
@@ -147,8 +147,8 @@ struct node_status node_status(const struct node *node)
 {
     struct store_usage usage = store_usage(node->store);
     return (struct node_status){
-        .cluster_id = node->identity.cluster_id,
-        .member_id = node->identity.member_id,
+        .cluster_id = node->record.cluster_id,
+        .member_id = node->record.member_id,
         .raft = node->status,
         .commit_index = raft_commit_index(node->raft),
         .applied_index = machine_state(node->machine)->applied.index,

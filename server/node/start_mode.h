@@ -1,6 +1,6 @@
 /* start_mode.h: how a node starts: as a member, a promoted standby, a standby or a fork.
  *
- * The daemon derives the mode from the flags and the role of the data directory
+ * The daemon derives the mode from the flags and the node record
  * (server/daemon/role_options.h). It never changes while the node runs: a change of role restarts
  * the process.
  *
@@ -27,11 +27,7 @@ struct start_mode {
     union {
         struct {
             bool force_new_cluster;
-        } member; /* START_MEMBER and START_JOIN */
-        struct {
-            bool force_new_cluster;
-            uint64_t member_id; /* may not vote until its incarnation is recorded */
-        } late_join;
+        } member; /* the first three kinds */
         struct {
             /* The initial members. NULL: --force-new-cluster makes this node the only one. */
             const struct membership *group;
@@ -57,9 +53,8 @@ static inline bool start_forces_new_cluster(const struct start_mode *start)
     switch (start->kind) {
     case START_MEMBER:
     case START_JOIN:
-        return start->member.force_new_cluster;
     case START_LATE_JOIN:
-        return start->late_join.force_new_cluster;
+        return start->member.force_new_cluster;
     case START_PROMOTED:
         return true;
     case START_STANDBY:

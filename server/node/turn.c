@@ -30,7 +30,7 @@ static void serve_when_ready(struct node *node)
     if (node->is_serving || node->status.leader == 0 || !node->may_vote || node_is_halted(node) ||
         !node_auth_state_is_stable(node))
         return;
-    if (!node_is_read_only(node) && !membership_by_id(&node->membership, node->identity.member_id))
+    if (!node_is_read_only(node) && !membership_by_id(&node->membership, node->record.member_id))
         return; /* this member has not yet applied its own addition */
     node->is_serving = true;
 }

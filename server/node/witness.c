@@ -128,7 +128,7 @@ static bool is_excluded(const struct node *node)
     if (!is_usable(node))
         return node->membership.witness.id != 0 && w->usable_id == 0 && !error_is_set(&w->problem);
     return w->newest.term >= raft_last_pos(node->raft).term &&
-           !raft_half_contains(&w->newest.half, node->identity.member_id);
+           !raft_half_contains(&w->newest.half, node->record.member_id);
 }
 
 struct node_witness_status node_witness_status(const struct node *node)

@@ -4,19 +4,16 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <libgen.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "storage/disk/identity.h"
 
-#define UPGRADE_DIR LAYOUT_MEMBER_DIR ".upgrade"
-#define STORE_PATH  LAYOUT_STORE_DIR "/" LAYOUT_STORE_FILE
-#define WAL_MARKER  LAYOUT_WAL_DIR "/journal.wal"
-
-#define OLD_STORE_DIR  "store"
-#define OLD_STORE_FILE "data.mdb"
+#define STORE_PATH LAYOUT_STORE_DIR "/" LAYOUT_STORE_FILE
+#define WAL_MARKER LAYOUT_WAL_DIR "/journal.wal"
 
 /* LMDB and etcd's bbolt both have theirs after the header of the first page. */
 enum { MAGIC_OFFSET = 16 };
@@ -63,8 +60,11 @@ static int dir_sync(int parent_fd, const char *name)
 
 bool layout_member_dir(const char *data_dir, char ret_path[PATH_MAX], struct error *error)
 {
-    return path_in(data_dir, LAYOUT_MEMBER_DIR, ret_path) ||
-           error_set(error, "the path of the data directory is too long");
+    if (!path_in(data_dir, LAYOUT_MEMBER_DIR, ret_path))
+        return error_set(error, "the path of the data directory is too long");
+    if (has(data_dir, LAYOUT_RECORD_FILE) && !has(ret_path, LAYOUT_RECORD_FILE))
+        *strrchr(ret_path, '/') = '\0';
+    return true;
 }
 
 bool layout_find_member_dir(const char *dir, char ret_path[PATH_MAX], struct error *error)
@@ -78,11 +78,6 @@ bool layout_find_member_dir(const char *dir, char ret_path[PATH_MAX], struct err
 
 bool layout_find_store_file(const char *member_dir, char ret_path[PATH_MAX])
 {
-    static const char *const earlier[] = { OLD_STORE_DIR "/" OLD_STORE_FILE,
-                                           OLD_STORE_DIR "/" LAYOUT_STORE_FILE };
-    for (size_t i = 0; i < sizeof earlier / sizeof earlier[0]; i++)
-        if (has(member_dir, earlier[i]))
-            return path_in(member_dir, earlier[i], ret_path);
     return path_in(member_dir, STORE_PATH, ret_path);
 }
 
@@ -148,13 +143,13 @@ bool layout_has_etcd_data(const char *member_dir)
 
 bool layout_has_own_data(const char *member_dir)
 {
-    return has(member_dir, "identity") || has(member_dir, "journal") ||
-           has(member_dir, OLD_STORE_DIR) || database_magic(member_dir) == MAGIC_LMDB;
+    return has(member_dir, LAYOUT_RECORD_FILE) || has(member_dir, "journal") ||
+           database_magic(member_dir) == MAGIC_LMDB;
 }
 
 bool layout_has_only_store(const char *member_dir)
 {
-    return !has(member_dir, "identity") && !has(member_dir, "journal") &&
+    return !has(member_dir, LAYOUT_RECORD_FILE) && !has(member_dir, "journal") &&
            database_magic(member_dir) == MAGIC_LMDB;
 }
 
@@ -193,144 +188,101 @@ bool layout_check_dedicated(const char *data_dir, struct error *error)
     return ok || layout_unusable(data_dir, ENOTEMPTY, error);
 }
 
-/* Moves only a member's own files, since any others are the operator's. Returns 0 or -errno. */
-static int files_move(const char *data_dir, int to_fd)
+/* statx reports mount points only since Linux 5.8, and a bind mount may have its parent's st_dev.
+ * Renaming "." always fails, but with EXDEV only if the target is on another mount. */
+bool layout_is_link_or_mount(const char *path)
 {
-    static const char *const own[] = { "identity",
-                                       "identity.new",
-                                       "journal",
-                                       "journal.*",
-                                       "store",
-                                       "store.*",
-                                       "keys",
-                                       "keys.new",
-                                       "reserve",
-                                       "repair",
-                                       "forced",
-                                       "former-peers",
-                                       "yielded",
-                                       "role",
-                                       "spare",
-                                       "caught-up",
-                                       "min-recovery-point",
-                                       "signed-sources",
-                                       "initial-members",
-                                       "location",
-                                       "archived",
-                                       "snap",
-                                       NULL };
-    DIR *dir = opendir(data_dir);
-    if (!dir)
-        return -errno;
-    int err = 0;
-    for (const struct dirent *entry; err == 0 && (entry = readdir(dir));)
-        if (matches_any(entry->d_name, own) &&
-            renameat(dirfd(dir), entry->d_name, to_fd, entry->d_name) != 0)
-            err = -errno;
-    if (err == 0 && (fsync(to_fd) != 0 || fsync(dirfd(dir)) != 0))
-        err = -errno;
-    closedir(dir);
+    struct stat st;
+    if (lstat(path, &st) == 0 && S_ISLNK(st.st_mode))
+        return true;
+    int fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_mount = renameat(fd, ".", fd, "../.") != 0 && errno == EXDEV;
+    close(fd);
+    return is_mount;
+}
+
+/* ---- creating and locking ---- */
+
+int layout_sync_parent(struct io *io, const char *path)
+{
+    char *copy = strdup(path);
+    if (!copy)
+        return -ENOMEM;
+    int parent_fd = io->ops->dir_open(io, AT_FDCWD, dirname(copy), 0);
+    free(copy);
+    if (parent_fd == -EACCES)
+        return 0; /* we cannot read the parent, so its owner must have created our directory */
+    if (parent_fd < 0)
+        return parent_fd;
+    int err = io->ops->dir_sync(io, parent_fd);
+    io->ops->file_close(io, parent_fd);
     return err;
 }
 
-/* An earlier version would take the directory for a blank one. It cannot lock a directory. */
-static int upgrade_locked(const char *data_dir, int fd)
+static int dir_create(struct io *io, const char *path)
 {
-    if (mkdirat(fd, UPGRADE_DIR, 0700) != 0 && errno != EEXIST)
-        return -errno;
-    int to_fd = openat(fd, UPGRADE_DIR, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (to_fd < 0)
-        return -errno;
-    int err = fsync(fd) == 0 ? files_move(data_dir, to_fd) : -errno;
-    close(to_fd);
-    if (err == 0 &&
-        (renameat(fd, UPGRADE_DIR, fd, LAYOUT_MEMBER_DIR) != 0 || unlinkat(fd, "lock", 0) != 0 ||
-         mkdirat(fd, "lock", 0700) != 0 || fsync(fd) != 0))
-        err = -errno;
+    int fd = io->ops->dir_open(io, AT_FDCWD, path, IO_OPEN_CREATE);
+    int err = fd < 0 ? fd : layout_sync_parent(io, path);
+    if (fd >= 0 && err < 0)
+        io->ops->file_close(io, fd);
+    return err < 0 ? err : fd;
+}
+
+/* An ancestor that exists may be unreadable, so a failure matters only if the directory itself
+ * cannot be created afterwards. Returns the reason to report in that case. */
+static int ancestors_create(struct io *io, const char *path)
+{
+    int err = -ENOENT;
+    char *copy = strdup(path);
+    for (char *at = copy; at && *at != '\0' && (at = strchr(at + 1, '/'));) {
+        *at = '\0';
+        int fd = dir_create(io, copy);
+        if (fd >= 0)
+            io->ops->file_close(io, fd);
+        else if (fd != -ENOENT)
+            err = fd;
+        *at = '/';
+    }
+    free(copy);
     return err;
 }
 
-/* `step` returns 0 or -errno. Returns NULL, or the reason for a failure. */
-static const char *run_locked(struct io *io, const char *dir, int (*step)(const char *dir, int fd))
+int layout_dir_create(struct io *io, const char *path)
 {
-    int lock_fd = -1;
-    int fd = io->ops->dir_open(io, AT_FDCWD, dir, 0);
-    enum identity_err locked = fd < 0 ? IDENTITY_E_IO : identity_lock(io, fd, &lock_fd);
-    int err = locked == IDENTITY_OK ? step(dir, fd) : 0;
-    if (lock_fd >= 0)
-        io->ops->file_close(io, lock_fd);
+    int fd = dir_create(io, path);
+    if (fd != -ENOENT)
+        return fd;
+    int err = ancestors_create(io, path);
+    fd = dir_create(io, path);
+    return fd == -ENOENT ? err : fd;
+}
+
+int layout_find_dir(struct io *io, int parent_fd, const char *name)
+{
+    int fd = io->ops->dir_open(io, parent_fd, name, 0);
     if (fd >= 0)
         io->ops->file_close(io, fd);
-    if (locked != IDENTITY_OK)
-        return identity_strerror(locked);
-    return err != 0 ? strerror(-err) : NULL;
+    return fd < 0 ? fd : 0;
 }
 
-bool layout_upgrade(struct io *io, const char *data_dir, struct error *error)
+int layout_lock(struct io *io, const char *path, struct layout_lock *ret_lock)
 {
-    if (!has(data_dir, "identity") && !has(data_dir, "former-peers") &&
-        !has_match(data_dir, "journal", "*.seg") && !has(data_dir, UPGRADE_DIR))
-        return true;
-    if (has(data_dir, LAYOUT_MEMBER_DIR))
-        return error_set(error,
-                         "%.200s has a member's data both at its top level and in member/; move "
-                         "away either member/, or everything else",
-                         data_dir);
-    const char *why = run_locked(io, data_dir, upgrade_locked);
-    return !why ||
-           error_set(error, "cannot move the files in %.200s to member/: %s", data_dir, why);
+    int fd = io->ops->dir_open(io, AT_FDCWD, path, 0);
+    int lock_fd = fd < 0 ? fd : io->ops->file_lock(io, fd, LAYOUT_LOCK_FILE);
+    *ret_lock = (struct layout_lock){ fd, lock_fd };
+    if (lock_fd >= 0)
+        return 0;
+    layout_unlock(io, ret_lock);
+    return lock_fd;
 }
 
-/* ---- the store of earlier builds ---- */
-
-static const char *const old_store_dirs[] = { OLD_STORE_DIR, "store.new", "store.old", "store.lost",
-                                              NULL };
-
-static bool has_old_store(const char *member_dir)
+void layout_unlock(struct io *io, struct layout_lock *lock)
 {
-    char path[PATH_MAX];
-    struct stat st;
-    for (const char *const *name = old_store_dirs; *name; name++)
-        if (has_match(member_dir, *name, OLD_STORE_FILE))
-            return true;
-    return has(member_dir, OLD_STORE_DIR) || (path_in(member_dir, LAYOUT_STORE_DIR, path) &&
-                                              stat(path, &st) == 0 && S_ISREG(st.st_mode));
-}
-
-/* Returns 0 or -errno. */
-static int store_file_rename(int member_dir_fd, const char *name)
-{
-    int fd = openat(member_dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return errno == ENOENT ? 0 : -errno;
-    bool ok = (unlinkat(fd, "lock.mdb", 0) == 0 || errno == ENOENT) &&
-              (renameat(fd, OLD_STORE_FILE, fd, LAYOUT_STORE_FILE) == 0 || errno == ENOENT) &&
-              fsync(fd) == 0;
-    int err = ok ? 0 : -errno;
-    close(fd);
-    return err;
-}
-
-/* The marker comes first, because earlier builds refuse a directory that has it. Their `snap` is a
- * plain file, which kept etcd out. */
-static int store_upgrade_locked(const char *member_dir, int fd)
-{
-    int err = layout_mark_log(member_dir);
-    for (const char *const *name = old_store_dirs; *name && err == 0; name++)
-        err = store_file_rename(fd, *name);
-    if (err != 0)
-        return err;
-    bool ok = (unlinkat(fd, LAYOUT_STORE_DIR, 0) == 0 || errno == ENOENT || errno == EISDIR) &&
-              (renameat(fd, OLD_STORE_DIR, fd, LAYOUT_STORE_DIR) == 0 || errno == ENOENT) &&
-              fsync(fd) == 0;
-    return ok ? 0 : -errno;
-}
-
-bool layout_upgrade_store(struct io *io, const char *member_dir, struct error *error)
-{
-    if (!has_old_store(member_dir))
-        return true;
-    const char *why = run_locked(io, member_dir, store_upgrade_locked);
-    return !why || error_set(error, "cannot move the store in %.200s to " STORE_PATH ": %s",
-                             member_dir, why);
+    if (lock->lock_fd >= 0)
+        io->ops->file_close(io, lock->lock_fd);
+    if (lock->dir_fd >= 0)
+        io->ops->file_close(io, lock->dir_fd);
+    *lock = (struct layout_lock){ -1, -1 };
 }

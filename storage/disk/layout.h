@@ -18,17 +18,20 @@
 #define LAYOUT_MEMBER_DIR "member"
 /* The store is where etcd has its database, since scripts test for that file and copy it. etcd
  * rejects its format, and exits before it has written anything. */
-#define LAYOUT_STORE_DIR  "snap"
-#define LAYOUT_STORE_FILE "db"
-#define LAYOUT_WAL_DIR    "wal"
+#define LAYOUT_STORE_DIR   "snap"
+#define LAYOUT_STORE_FILE  "db"
+#define LAYOUT_WAL_DIR     "wal"
+#define LAYOUT_RECORD_FILE "identity"
+#define LAYOUT_LOCK_FILE   "lock"
 
+enum { INCARNATION_BYTES = 16 }; /* the random ID of a member directory (I7a) */
+
+/* `data_dir` may itself be a member directory, such as one that was set aside. */
 bool layout_member_dir(const char *data_dir, char ret_path[PATH_MAX], struct error *error) MUST_USE;
 
-/* For tools that read a stopped member. Also accepts a member directory, such as one that was set
- * aside. */
+/* For tools that read a stopped member. Also accepts etcd's member directory. */
 bool layout_find_member_dir(const char *dir, char ret_path[PATH_MAX], struct error *error) MUST_USE;
 
-/* Also finds the store in a directory that layout_upgrade_store has not seen yet. */
 bool layout_find_store_file(const char *member_dir, char ret_path[PATH_MAX]) MUST_USE;
 
 /* Whether the file starts like a store. */
@@ -55,11 +58,27 @@ bool layout_unusable(const char *path, int err, struct error *error);
  * not exist. */
 bool layout_check_dedicated(const char *data_dir, struct error *error) MUST_USE;
 
-/* If a member's files are in `data_dir` itself, moves them to the member directory. That is the
- * case for versions up to 0.9, and for a directory that was set aside. Resumes after a crash. */
-bool layout_upgrade(struct io *io, const char *data_dir, struct error *error) MUST_USE;
+/* Whether the path is a symbolic link or a mount point, which a rename cannot replace. */
+bool layout_is_link_or_mount(const char *path);
 
-/* Moves store/data.mdb, where earlier builds kept it, to snap/db. Resumes after a crash. */
-bool layout_upgrade_store(struct io *io, const char *member_dir, struct error *error) MUST_USE;
+/* ---- through struct io; these return -errno ---- */
+
+/* Makes the directory's name durable. Without this, a power failure could lose it along with a
+ * properly synced journal and store, leaving an empty member (I7a). */
+int layout_sync_parent(struct io *io, const char *path) MUST_USE;
+
+/* Durably creates the directory and its ancestors if necessary, and returns a descriptor. */
+int layout_dir_create(struct io *io, const char *path) MUST_USE;
+
+/* Returns 0 if the directory exists. */
+int layout_find_dir(struct io *io, int parent_fd, const char *name);
+
+struct layout_lock {
+    int dir_fd, lock_fd; /* negative: not held */
+};
+
+/* Opens and locks a member directory. Returns -EWOULDBLOCK if another process is using it. */
+int layout_lock(struct io *io, const char *path, struct layout_lock *ret_lock) MUST_USE;
+void layout_unlock(struct io *io, struct layout_lock *lock);
 
 #endif

@@ -43,7 +43,7 @@
 
 #include "raft/types.h"
 #include "storage/disk/cipher.h"
-#include "storage/disk/identity.h"
+#include "storage/disk/layout.h"
 #include "storage/journal/journal.h"
 
 enum {

@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "storage/disk/identity.h"
+#include "server/lifecycle/record.h"
 #include "storage/journal/journal.h"
 #include "tests/crash/file_io.h"
 #include "tests/crash/subjects.h"
@@ -41,15 +41,15 @@ static const uint8_t node_incarnation[INCARNATION_BYTES] = { 7 };
 /* As at node startup, treats a directory without an identity as blank and creates one. */
 static bool identity_recovers(struct node_run *run)
 {
-    static struct identity identity;
-    enum identity_err err = identity_load(&run->io.io, run->dir_fd, &identity);
-    if (err == IDENTITY_E_ABSENT && !run->promise.has_identity) {
-        identity = (struct identity){ .cluster_id = STORE_RIG_CLUSTER, .member_id = 1 };
+    static struct node_record identity;
+    int err = record_load(&run->io.io, run->dir_fd, &identity);
+    if (err == -ENOENT && !run->promise.has_identity) {
+        identity = (struct node_record){ .cluster_id = STORE_RIG_CLUSTER, .member_id = 1 };
         memcpy(identity.incarnation, node_incarnation, INCARNATION_BYTES);
-        err = identity_save(&run->io.io, run->dir_fd, &identity);
+        err = record_save(&run->io.io, run->dir_fd, &identity);
     }
-    if (err != IDENTITY_OK)
-        return run_fail(run, "identity", identity_strerror(err));
+    if (err != 0)
+        return run_fail(run, "identity", record_strerror(err));
     if (memcmp(identity.incarnation, node_incarnation, INCARNATION_BYTES) != 0)
         return run_fail(run, "identity", "wrong incarnation");
     run->promise.has_identity = true;
@@ -61,7 +61,7 @@ static bool identity_recovers(struct node_run *run)
 static bool dir_recovers(struct node_run *run, const char *path)
 {
     ASSERT(snprintf(run->path, sizeof run->path, "%s/data", path) < (int)sizeof run->path);
-    run->dir_fd = identity_dir_open(&run->io.io, run->path);
+    run->dir_fd = layout_dir_create(&run->io.io, run->path);
     return run->dir_fd >= 0 || run_fail(run, "data directory", strerror(-run->dir_fd));
 }
 

@@ -221,7 +221,7 @@ def restore_once(node, repository):
 
 
 def fork_once(directory, repository):
-    fork = Node("fork", directory, *free_ports(2), ["--fork-of", repository])
+    fork = Node("fork", directory, *free_ports(2), ["--stop-at", "latest", "--standby-of", repository])
     try:
         with Stopwatch() as took, Rpc(fork.start().wait_ready()) as rpc:
             assert rpc.get(b"00000001").kvs

@@ -79,7 +79,7 @@ def each_site_is_lost(cluster):
 def main():
     megabytes = int(sys.argv[1]) if len(sys.argv) > 1 else 10
     with tempfile.TemporaryDirectory(prefix="holdfast-archive-") as directory, \
-            Cluster(3, flags=["--backup-repository", f"file://{directory}", "--restore-if-empty"]) as cluster:
+            Cluster(3, flags=["--backup-repository", f"file://{directory}", "--if-empty=restore"]) as cluster:
         fill(cluster.start(), megabytes)
         report(f"three members are serving {megabytes} MB")
         with Writers(cluster.nodes) as writers:

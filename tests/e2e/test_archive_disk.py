@@ -59,7 +59,7 @@ def test_a_fork_from_an_old_base_backup_does_not_fill_its_disk(repository, compa
         cluster.nodes[0].kill()
         for base in sorted(pathlib.Path(repository[7:]).glob("*/*/base/*"))[1:]:
             shutil.rmtree(base)
-        fork = Node("fork", disk, *free_ports(2), ["--fork-of", repository])
+        fork = Node("fork", disk, *free_ports(2), ["--stop-at", "latest", "--standby-of", repository])
         try:
             fork.start().wait_for("ready to serve" if compacts else "not enough free space")
         finally:

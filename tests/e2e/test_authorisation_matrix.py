@@ -370,10 +370,10 @@ def standby_making_its_initial_copy(env):
 
 def fork(env):
     archived(env)
-    return env.another("fork", "--fork-of", env.repository).start().wait_ready()
+    return env.another("fork", "--stop-at", "latest", "--standby-of", env.repository).start().wait_ready()
 
 
-def copy_without_auth(env, flag):
+def copy_without_auth(env, *flags):
     """The signed repository ends before `auth enable`."""
     members, standbys = (str(env.archive.parent / name) for name in ("members.keys", "standbys.keys"))
     run([HOLDFASTCTL, "backup", "init", "--repository", env.repository, "--keys", members,
@@ -382,7 +382,7 @@ def copy_without_auth(env, flag):
     control(node, "put", "secret/leader", "for Election/Observe")
     node.wait_for("base backup complete")
     wait_archived(env.cluster)
-    return listening(env.another("copy", flag, env.repository, "--backup-keys", standbys)).wait_for(NO_AUTH)
+    return listening(env.another("copy", *flags, env.repository, "--backup-keys", standbys)).wait_for(NO_AUTH)
 
 
 def standby_without_auth(env):
@@ -390,7 +390,7 @@ def standby_without_auth(env):
 
 
 def fork_without_auth(env):
-    return copy_without_auth(env, "--fork-of")
+    return copy_without_auth(env, "--stop-at", "latest", "--standby-of")
 
 
 def enabling_without_quorum(env):
@@ -588,5 +588,5 @@ def test_a_standby_cannot_be_promoted_during_its_initial_copy(env):
     node = standby_making_its_initial_copy(env)
     method = next(m for m in METHODS if m.name == "Operations/Standby")
     assert CLOSED in send_json(node, None, method, {"promotes": True, "without_archive": True})()
-    assert pathlib.Path(node.member_dir, "role").read_text() == "follows\n"
+    assert node.record["state"] == "standby"
     assert "restarting to form a cluster" not in node.log

@@ -1,4 +1,4 @@
-"""--restore-if-empty: a cluster that has lost all of its disks restores itself, and no other one does."""
+"""--if-empty=restore: a cluster that has lost all of its disks restores itself, and no other one does."""
 
 import contextlib
 import os
@@ -10,10 +10,10 @@ import pytest
 
 from harness.backup import BUMP, RECIPIENT, records, restore_member, wait_archived
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, revision_of, wait_until
-from harness.membership import EXIT_USAGE, get, members, put
+from harness.membership import EXIT_USAGE, get, listed_urls, members, put
 from harness.witness import witness_add
 
-FLAG = "--restore-if-empty"
+FLAG = "--if-empty=restore"
 INSTALLED = "starting from the restored state"
 
 
@@ -43,7 +43,7 @@ def holds_back(node, reason):
 
 
 def leftovers(node):
-    return list(pathlib.Path(node.directory).glob(f"{node.name}/member.holdfast-restore*"))
+    return list(pathlib.Path(node.directory).glob(f"{node.name}/member.next"))
 
 
 def wait_voters(cluster, count):
@@ -69,7 +69,7 @@ def grow(cluster, count):
     """Adds members beyond --initial-cluster."""
     for _ in range(count):
         node = Node(f"n{len(cluster.nodes) + 1}", cluster.directory, *free_ports(2),
-                    [*cluster.nodes[0].flags, "--auto-join"])
+                    [*cluster.nodes[0].flags, "--join", listed_urls(cluster.nodes[0])])
         cluster.nodes.append(node)
         node.start().wait_ready()
     wait_voters(cluster, len(cluster.nodes))
@@ -181,12 +181,15 @@ def test_a_live_timeline_is_not_superseded(backup, tmp_path):
         original.flags = [*original.flags, "--listen-peer-urls", f"http://127.0.0.1:{free_ports(1)[0]}"]
         archive(cluster.start(), backup, "early")
         try:
-            holds_back(twin.start(), "not restoring while a running cluster writes to timeline 1")
+            holds_back(twin.start(), "another installation")
             wait_until(lambda: not leftovers(twin), "the outdated restore was not discarded")
             archive(cluster, backup, "late")
             assert len(records(backup.root)) == 1 and INSTALLED not in twin.log
+            wait_until(lambda: twin.record["seen_other_installation"])
+            twin.kill()
             original.kill()
-            assert get(twin.wait_ready(), "key") == "late"
+            holds_back(twin.start(), "never restoring")
+            assert get(original.start().wait_ready(), "key") == "late"
         finally:
             twin.kill()
 
@@ -233,14 +236,14 @@ def test_members_that_are_told_to_join_restore_too_and_keep_stray_files(backup):
         stray.parent.mkdir(parents=True)
         stray.touch()
         assert get(cluster.start().nodes[0], "key") == "real"
-        assert list(pathlib.Path(cluster.directory).glob("n1/member.unused-*/notes"))
+        assert list(pathlib.Path(cluster.directory).glob("n1/member.old-*/notes"))
 
 
 def test_members_that_were_added_one_by_one_keep_their_ids(backup):
     with Cluster(1, flags_for(backup)) as cluster:
         first, = cluster.start().nodes
         second = Node("n2", cluster.directory, *free_ports(2), [])
-        second.flags = [*first.flags, "--auto-join", "--initial-cluster-state", "existing",
+        second.flags = [*first.flags, "--initial-cluster-state", "existing",
                         "--initial-cluster", f"{first.flags[1]},n2={second.peer_url}"]
         cluster.nodes.append(second.start().wait_ready())
         wait_until(lambda: "promoted a learner" in first.log)
@@ -270,7 +273,7 @@ def test_the_other_volumes_are_lost_while_a_member_rejoins(backup, tmp_path_fact
         wait_until(lambda: holdfastctl(others[0].endpoint, "member", "replace", "n1", check=False).returncode == 0)
         archive_ends_with("the removal")
         flags = first.flags
-        first.flags = [*flags, "--auto-join", "--listen-peer-urls", f"http://127.0.0.1:{free_ports(1)[0]}"]
+        first.flags = [*flags, "--listen-peer-urls", f"http://127.0.0.1:{free_ports(1)[0]}"]
         first.start()  # the leader cannot dial it, so it gets an ID but no entries
         wait_until(lambda: "joining the cluster" in first.log.rpartition("listening for peers")[0])
         first.kill()
@@ -281,11 +284,6 @@ def test_the_other_volumes_are_lost_while_a_member_rejoins(backup, tmp_path_fact
         shutil.copytree(copy, backup.root)
         for node in cluster.nodes:
             node.start()
-        if archived == "the removal":
-            others[0].wait_ready()
-            first.wait_for("restart it with --auto-join").kill()
-            first.flags = [*flags, "--auto-join"]
-            first.start()
         assert get(first.wait_ready(), "key") == "real"
 
 
@@ -298,7 +296,7 @@ def test_a_restored_member_rejoins_if_the_other_volumes_return(backup):
         wipe(first)
         restore_member(first, backup.url)
         assert get(cluster.start().nodes[0], "key") == "real" and revision_of(cluster.endpoints) < BUMP
-        assert list(pathlib.Path(cluster.directory).glob("n1/member.unused-*"))
+        assert list(pathlib.Path(cluster.directory).glob("n1/member.old-*"))
 
 
 def test_a_restored_cluster_that_has_not_served_gives_way_to_the_original(backup):
@@ -387,7 +385,7 @@ def test_a_member_that_is_killed_during_the_restore_starts_it_again(backup, tmp_
     gate = tmp_path / "gate"
     with Cluster(1, flags_for(backup)) as cluster:
         node, = cluster.nodes
-        unfinished = f"{node.member_dir}.holdfast-restore.restoring"
+        unfinished = f"{node.member_dir}.next"
         node.flags += ["--encryption-key", f"command:exec 2>&-; while [ -e {gate} -a -e {unfinished} ]; "
                                            f"do sleep 0.05; done; echo {32 * 'a5'}"]
         archive(cluster.start(), backup, "real")
@@ -399,7 +397,7 @@ def test_a_member_that_is_killed_during_the_restore_starts_it_again(backup, tmp_
         gate.unlink()
 
         node.start()
-        wait_until(lambda: os.path.exists(f"{node.member_dir}.holdfast-restore") or INSTALLED in node.log)
+        wait_until(lambda: os.path.exists(f"{node.member_dir}.next/identity") or INSTALLED in node.log)
         node.kill()
         assert get(node.start().wait_ready(), "key") == "real"
         assert os.path.exists(f"{node.member_dir}/keys") and not leftovers(node)
@@ -462,10 +460,9 @@ def test_a_former_member_that_returns_with_its_old_disk_joins_the_restored_clust
         archive(cluster, backup, "kept")
         wipe(first, second)
         cluster.start()
-        former.flags = [*former.flags, "--auto-join"]
         cluster.nodes.append(former.start())
         wait_voters(cluster, 3)
-        assert get(former, "key") == "kept" and list(pathlib.Path(former.directory).glob("n3/member.removed-*"))
+        assert get(former, "key") == "kept" and list(pathlib.Path(former.directory).glob("n3/member.old-*"))
 
 
 def test_two_sites_are_restored_after_spares_have_replaced_both_initial_members(backup, tmp_path):

@@ -342,7 +342,7 @@ def test_foreign_and_unsigned_restore_points_are_rejected(saved, backup):
 
 def fork_at(saved, backup, target):
     return Node("fork", saved.directory, *free_ports(2),
-                ["--fork-of", backup.url, "--backup-keys", str(backup.recovery), "--fork-at", target])
+                ["--standby-of", backup.url, "--backup-keys", str(backup.recovery), "--stop-at", target])
 
 
 def test_a_restore_point_includes_changes_of_users(saved, backup):
@@ -369,13 +369,13 @@ def test_a_fork_refuses_an_unsigned_restore_point(saved, backup):
     assert "restore point unsigned is not signed by this cluster" in fork.log
 
 
-@pytest.mark.parametrize("flag", ["--fork-of", "--standby-of"])
-def test_a_slow_repository_does_not_delay_stopping_the_initial_copy(tmp_path, flag):
+@pytest.mark.parametrize("is_fork", [True, False])
+def test_a_slow_repository_does_not_delay_stopping_the_initial_copy(tmp_path, is_fork):
     script, called = tmp_path / "store", tmp_path / "called"
     script.write_text(f"touch {called}; while echo waiting >&2; do sleep 0.1; done")
     url = f"exec:sh {script}"
-    archive = ["--backup-repository", url] if flag == "--standby-of" else []
-    node = Node("copy", str(tmp_path), *free_ports(2), [flag, url, *archive]).start()
+    more = ["--stop-at", "latest"] if is_fork else ["--backup-repository", url]
+    node = Node("copy", str(tmp_path), *free_ports(2), ["--standby-of", url, *more]).start()
     try:
         wait_until(called.exists)
         node.process.terminate()

@@ -9,7 +9,6 @@ from harness.backup import Backup, restore_member, supersede, wait_archived
 from harness.cluster import Cluster, ctl, free_ports, holdfastctl, wait_until
 from harness.standby import has_value, standbys_of
 
-EXIT_BLANK_DISK = 9
 
 
 def wipe(node):
@@ -60,7 +59,7 @@ def test_a_history_under_an_inherited_cluster_id_is_found(tmp_path):
 
 
 def test_a_refused_member_can_become_a_standby_or_join(repository):
-    with Cluster(3, flags=["--backup-repository", repository, "--auto-replace=false"]) as cluster:
+    with Cluster(3, flags=["--backup-repository", repository, "--if-empty=wait"]) as cluster:
         first, standby, joiner = cluster.start().nodes
         holdfastctl(first.endpoint, "put", "key", "real")
         wait_archived(cluster)  # the second wipe may cost the quorum, and with it the archiver
@@ -68,7 +67,7 @@ def test_a_refused_member_can_become_a_standby_or_join(repository):
         wipe(joiner)
         refuse(joiner)
         holdfastctl(first.endpoint, "member", "replace", joiner.name, joiner.peer_url)
-        joiner.flags = ["--join", first.peer_url, "--auto-replace=false"]  # it may become the leader
+        joiner.flags = ["--join", first.peer_url, "--if-empty=wait"]  # it may become the leader
         joiner.start().wait_ready()
         wait_until(lambda: holdfastctl(first.endpoint, "member", "list").stdout.count(b"\n") == 3,
                    "the replaced member was not removed")
@@ -141,5 +140,5 @@ def test_a_second_history_is_reported_and_then_set_aside():
         first.stop()
         first.flags = first.flags[:2]
         first.start()
-        wait_until(lambda: glob.glob(f"{first.member_dir}.yielded-*/identity"), "it did not yield")
+        wait_until(lambda: glob.glob(f"{first.member_dir}.old-*/identity"), "it did not yield")
         wait_until(lambda: has_value(first, "key", "real"), "it did not rejoin")

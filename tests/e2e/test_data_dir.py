@@ -69,21 +69,10 @@ def test_etcd_refuses_the_directory(single, is_restored):
     assert sorted(os.listdir(node.member_dir)) == before
 
 
-def test_the_layout_of_earlier_versions_is_upgraded_even_after_a_crash(single):
+def test_a_directory_that_was_set_aside_can_be_started(single):
     node, = single.nodes
-    data, member = pathlib.Path(node.data_dir), pathlib.Path(node.member_dir)
-    for name in "initial-members", "location":
-        (member / name).unlink()
-    shutil.rmtree(member / "wal")
-    (member / "snap").rename(member / "store")
-    (member / "store/db").rename(member / "store/data.mdb")
-    for name in "journal", "lock":
-        (member / name).rename(data / name)
-    (data / "notes").write_text("the operator's")
-    assert node.start().wait_exit() != 0 and "both at its top level and in member/" in node.log
-    member.rename(data / "member.upgrade")
+    node.data_dir = shutil.move(node.member_dir, f"{node.member_dir}.old-1")
     assert get(node.start().wait_ready(), "key") == "later"
-    assert (data / "notes").exists() and (data / "lock").is_dir()
 
 
 def test_the_operators_own_journal_is_left_alone(single):
@@ -162,9 +151,10 @@ def test_a_copy_is_refused_by_its_peers_even_after_a_refused_forced_restart(tmp_
         a, b = pair.nodes
         a.kill()
         copy = copy_of(pair, a, "copy")
+        record = pathlib.Path(copy.member_dir, "identity").read_bytes()
         copy.flags = [*a.flags, "--force-new-cluster"]
         assert copy.start().wait_exit() != 0
-        assert pathlib.Path(copy.member_dir, "location").read_text().startswith(a.name)
+        assert pathlib.Path(copy.member_dir, "identity").read_bytes() == record
         copy.flags = a.flags
         copy.start().wait_for("has not been reached at the peer URL")
 
@@ -192,6 +182,6 @@ def test_a_moved_single_member_archives_once_the_operator_confirms(tmp_path):
             holdfastctl(copy.start().wait_ready().wait_for("may be a copy").endpoint, "put", "key", "second")
             copy.kill()
         assert sorted(tmp_path.rglob("*")) == before
-        os.remove(f"{copy.member_dir}/location")
+        run([HOLDFASTCTL, "data-dir", "accept", copy.data_dir])
         copy.start().wait_ready()
         wait_archived(cluster)

@@ -121,23 +121,6 @@ def test_etcd_refuses_the_directory_and_leaves_it_unchanged(etcd_class, is_blank
         assert contents(node.data_dir) == before
 
 
-@pytest.mark.parametrize("steps_done", range(4))
-def test_the_store_of_earlier_builds_is_moved_even_after_a_crash(node, steps_done):
-    member = pathlib.Path(node.member_dir)
-    plan = run([HOLDFASTCTL, "recover", "plan", node.data_dir]).stdout
-    (member / "snap/db-lock").unlink()
-    (member / "snap").rename(member / "store")
-    if steps_done < 1:
-        shutil.rmtree(member / "wal")
-    if steps_done < 2:
-        (member / "store/db").rename(member / "store/data.mdb")
-    if steps_done < 3:
-        (member / "snap").write_text("keeps etcd out")
-    assert run([HOLDFASTCTL, "recover", "plan", node.data_dir]).stdout == plan
-    assert get(node.start().wait_ready(), "key7") == "7" * 500
-    assert has_log(node) and not (member / "store").exists()
-
-
 def test_a_small_address_space_limits_the_store_instead_of_preventing_the_start():
     class Limited(Node):
         def command(self):

@@ -12,7 +12,7 @@ import pytest
 from harness.backup import Backup
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, status, wait_until
 from harness.faultfs import FaultFs
-from harness.membership import get, members, put
+from harness.membership import get, listed_urls, members, put
 from harness.metrics import metric
 
 
@@ -42,6 +42,11 @@ def add_node(cluster, flags):
     node = Node(f"n{len(cluster.nodes) + 1}", cluster.directory, *free_ports(2), list(flags))
     cluster.nodes.append(node)
     return node
+
+
+def flags_like(node):
+    """For a node that the other's --initial-cluster does not list."""
+    return [*node.flags, "--join", listed_urls(node)]
 
 
 def test_every_member_in_turn_loses_its_disk_twice():
@@ -163,9 +168,9 @@ def test_a_pending_replacement_survives_the_loss_of_the_disk_that_it_replaces():
 
 
 def test_a_cluster_grows_and_shrinks_by_its_replica_count():
-    with Cluster(3, flags=["--auto-join"]) as cluster:
+    with Cluster(3, flags=["--if-empty=join"]) as cluster:
         put(cluster.start(), "key", "kept")
-        fourth, fifth = (add_node(cluster, cluster.nodes[0].flags).start() for _ in range(2))
+        fourth, fifth = (add_node(cluster, flags_like(cluster.nodes[0])).start() for _ in range(2))
         assert get(fourth.wait_ready(), "key") == get(fifth.wait_ready(), "key") == "kept"
         wait_healthy(cluster)
         fourth.stop()
@@ -178,7 +183,7 @@ def test_a_cluster_grows_and_shrinks_by_its_replica_count():
                 wipe(node)
             node.start().wait_for("joining the cluster")
             wait_healthy(cluster)
-            assert bool(glob.glob(f"{node.member_dir}.removed-*")) == keeps_volume
+            assert bool(glob.glob(f"{node.member_dir}.old-*")) == keeps_volume
 
 
 def test_without_a_quorum_every_node_says_what_is_missing():
@@ -236,12 +241,12 @@ def test_a_spare_is_visible_and_answers_probes():
 @pytest.mark.parametrize("is_spare", [False, True])
 def test_a_learner_that_responds_but_never_catches_up_does_not_block_healing(is_spare):
     """As a spare, it is in the preferred zone, and offers itself again as soon as it is removed."""
-    with FaultFs() as disk, Cluster(3, flags=["--replace-after=1s", "--zone=a", "--auto-join"]) as cluster:
+    with FaultFs() as disk, Cluster(3, flags=["--replace-after=1s", "--zone=a", "--if-empty=join"]) as cluster:
         put(cluster.start(), "key", "kept")
         wait_healthy(cluster)
         lost, *others = cluster.nodes
         spare_flags = ["--spare", ",".join(n.peer_url for n in others)]
-        stalled = add_node(cluster, [*spare_flags, "--zone=a"] if is_spare else lost.flags)
+        stalled = add_node(cluster, [*spare_flags, "--zone=a"] if is_spare else flags_like(lost))
         stalled.data_dir = f"{disk.mount}/stalled"
         disk.send("hold write stalled/member/journal/0*.seg")
         stalled.start()
@@ -258,12 +263,12 @@ def test_blank_members_find_their_cluster_after_the_list_was_brought_up_to_date(
     """The flags then imply another cluster ID, and list none of the initial members."""
     flags = {"peers": [], "witness": ["--witness", f"file://{tmp_path}"],
              "archive": ["--backup-repository", f"file://{tmp_path}", "--backup-heartbeat-timeout", "1s"]}[evidence]
-    with Cluster(1, flags=[*flags, "--auto-join"]) as cluster:
+    with Cluster(1, flags=[*flags, "--if-empty=join"]) as cluster:
         first, = cluster.start().nodes
         put(cluster, "key", "kept")
         wait_until(lambda: evidence != "archive" or list(tmp_path.glob("*/*/heartbeats/*")))
         for _ in range(3):
-            add_node(cluster, first.flags).start().wait_ready()
+            add_node(cluster, flags_like(first)).start().wait_ready()
             wait_healthy(cluster)
         first.kill()
         cluster.nodes.remove(first)
@@ -273,7 +278,7 @@ def test_blank_members_find_their_cluster_after_the_list_was_brought_up_to_date(
         wait_until(lambda: evidence != "archive" or beats.update(tmp_path.glob("*/*/heartbeats/0*")) or len(beats) > 3)
         wait_until(lambda: evidence != "witness" or len(list(tmp_path.glob("witness/clusters/*"))) > 1)
         for node in cluster.nodes:
-            node.flags = [*node.flags, "--initial-cluster", ",".join(f"{n.name}={n.peer_url}" for n in cluster.nodes)]
+            node.flags = [*first.flags, "--initial-cluster", ",".join(f"{n.name}={n.peer_url}" for n in cluster.nodes)]
         if evidence == "peers":
             assert get(wipe(cluster.nodes[0]).start().wait_ready(), "key") == "kept"
             return
@@ -324,10 +329,10 @@ def test_the_leader_is_removed_by_its_successor():
 
 
 def test_a_removed_member_rejoins_although_the_others_have_new_ids():
-    with Cluster(3, flags=["--auto-join"]) as cluster:
+    with Cluster(3, flags=["--if-empty=join"]) as cluster:
         removed = cluster.start().nodes[-1]
         put(cluster, "key", "kept")
-        add_node(cluster, [*removed.flags]).start().wait_ready()
+        add_node(cluster, flags_like(removed)).start().wait_ready()
         wait_healthy(cluster)
         removed.kill()
         cluster.nodes.remove(removed)
@@ -341,8 +346,8 @@ def test_a_removed_member_rejoins_although_the_others_have_new_ids():
         assert get(removed, "key") == "kept"
 
 
-def test_a_strict_cluster_does_not_outgrow_its_list():
-    with Cluster(1, flags=["--auto-join", "--strict-initial-cluster"]) as cluster:
+def test_a_cluster_does_not_outgrow_its_list():
+    with Cluster(1, flags=["--if-empty=join"]) as cluster:
         [first] = cluster.start().nodes
         short = first.flags
         node = add_node(cluster, short)
@@ -358,10 +363,10 @@ def test_a_strict_cluster_does_not_outgrow_its_list():
 
 @pytest.mark.parametrize("later_removals", [0, 64])
 def test_a_removed_member_rejoins_although_only_one_former_peer_is_left(later_removals):
-    with Cluster(3, flags=["--auto-join"]) as cluster:
+    with Cluster(3, flags=["--if-empty=join"]) as cluster:
         survivor, *removed = cluster.start().nodes
         put(cluster, "key", "kept")
-        add_node(cluster, survivor.flags).start().wait_ready()
+        add_node(cluster, flags_like(survivor)).start().wait_ready()
         wait_healthy(cluster)
         for node in removed:
             wait_until(lambda: node.kill() or holdfastctl(
@@ -378,14 +383,14 @@ def test_a_removed_member_rejoins_although_only_one_former_peer_is_left(later_re
 
 
 def test_the_only_initial_member_rejoins_after_its_removal():
-    with Cluster(1, flags=["--auto-join"]) as cluster:
+    with Cluster(1, flags=["--if-empty=join"]) as cluster:
         first, = cluster.start().nodes
         put(cluster, "key", "kept")
         for _ in range(2):
-            add_node(cluster, first.flags).start().wait_ready()
+            add_node(cluster, flags_like(first)).start().wait_ready()
             wait_healthy(cluster)
         wait_until(lambda: holdfastctl(cluster.endpoints, "member", "remove", first.name, check=False) and
-                   glob.glob(f"{first.member_dir}.removed-*"))
+                   glob.glob(f"{first.member_dir}.old-*"))
         wait_healthy(cluster)
         assert get(first, "key") == "kept"
 
@@ -394,7 +399,8 @@ def test_only_a_url_of_join_may_lead_to_a_member_with_another_url():
     with Cluster(1) as cluster:
         first, = cluster.start().nodes
         alias = first.peer_url.replace("127.0.0.1", "localhost")
-        node = add_node(cluster, ["--auto-join", "--initial-cluster", f"other={alias}"])
+        node = add_node(cluster, [])
+        node.flags = ["--if-empty=join", "--initial-cluster", f"other={alias},{node.name}={node.peer_url}"]
         node.start().wait_for(f"the node at {alias} is {first.peer_url}")
         assert node.peer_url not in holdfastctl(first.endpoint, "member", "list").stdout.decode()
         node.stop()
@@ -413,7 +419,7 @@ def test_a_member_rejoins_while_the_repository_of_its_witness_hangs():
         wait_until(lambda: list(pathlib.Path(disk.mount).glob("witness/clusters/*")), "no registration")
         node.stop()
         disk.send("hold read witness/clusters/*")
-        wipe(node).start().wait_for("exiting without waiting for a repository operation")
+        wipe(node).start().wait_for("joining the cluster")
         disk.send("release")  # unlike NFS, FUSE makes even execve wait for the response
         assert get(node.wait_ready(), "key") == "kept" and node.log.count("joining the cluster") == 1
         node.kill()
@@ -433,27 +439,5 @@ def test_a_member_that_is_reverted_to_an_old_copy_is_replaced():
         node.start().wait_for("this member has lost acknowledged entries")
         assert get(node.wait_ready(), "key") == "after the copy"
         wait_healthy(cluster)
-        assert status(node)["header"]["member_id"] != old_id and glob.glob(f"{node.member_dir}.yielded-*/yielded")
+        assert status(node)["header"]["member_id"] != old_id and node.old_directories
         assert leader.log.count("lost the connection to member") < 20
-
-
-def test_a_yield_that_was_interrupted_is_completed():
-    with Cluster(3) as cluster:
-        node, other, _ = cluster.start().nodes
-        put(cluster, "key", "kept")
-        node.kill()
-        with open(f"{node.member_dir}/yielded", "w", encoding="ascii") as marker:
-            marker.write(other.peer_url)
-        assert get(node.start().wait_ready(), "key") == "kept" and glob.glob(f"{node.member_dir}.yielded-*")
-
-
-def test_a_member_that_crashed_while_leaving_its_cluster_does_not_bootstrap():
-    with FaultFs() as disk, Cluster(1, directory=disk.mount) as cluster:
-        node, = cluster.nodes
-        staged = pathlib.Path(f"{node.member_dir}.holdfast-rejoin")
-        staged.mkdir(parents=True)
-        (staged / "former-peers").write_text(f"http://127.0.0.1:{free_ports(1)[0]}\n")
-        disk.send("fail rename * EIO")
-        assert node.start().wait_exit() != 0 and staged.exists()
-        disk.send("clear")
-        node.start().wait_for("not a member of the cluster yet")

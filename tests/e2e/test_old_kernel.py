@@ -46,7 +46,7 @@ def test_a_bind_mount_is_recognized_as_a_mount_point(tmp_path):
             script = 'mkdir -p "$0" && mount --bind "$0" "$0" && exec "$@"'
             return ["unshare", "-rm", "sh", "-c", script, self.member_dir, *super().command()]
 
-    flags = ["--restore-if-empty", "--backup-repository", f"file://{tmp_path}"]
+    flags = ["--if-empty=restore", "--backup-repository", f"file://{tmp_path}"]
     with Cluster(1, flags, node_class=Mounted) as cluster:
         node, = cluster.nodes
         assert node.start().wait_exit() == EXIT_USAGE and "mount or link its parent" in node.log

@@ -143,7 +143,7 @@ def test_a_fork_serves_a_point_in_time(archived, repository):
     wait_archived(archived)
     for target in ["before", str(revision)]:
         fork = Node("fork", archived.directory, *free_ports(2),
-                    ["--fork-of", repository, "--fork-at", target])
+                    ["--standby-of", repository, "--stop-at", target])
         fork.start().wait_ready()
         assert keys_of(fork.endpoint) == keys
         assert revision_of(fork.endpoint) == revision

@@ -50,13 +50,13 @@ def test_probes_and_statistics_do_not_quote_the_repository(tmp_path):
 
 def test_probes_do_not_quote_the_repository_during_an_automatic_restore(tmp_path):
     flags = [f"--backup-repository={failing_repository(tmp_path, 'get*/base/*')}", "--backup-heartbeat-timeout=2s",
-             "--restore-if-empty"]
+             "--if-empty=restore"]
     with Cluster(1, flags) as cluster:
         node = cluster.start().nodes[0]
         wait_until(lambda: list(tmp_path.glob("repository/*/*/base/*/manifest")), "no base backup")
         node.kill()
         shutil.rmtree(node.data_dir)
         (tmp_path / "broken").touch()
-        node.start().wait_for("--restore-if-empty: cannot read the archive")
+        node.start().wait_for("--if-empty=restore: cannot read the archive")
         pages = anonymous_pages(node)
         assert CREDENTIAL in node.log and "[!]waiting" in pages and CREDENTIAL not in pages

@@ -6,7 +6,7 @@ import pathlib
 import shutil
 
 from harness.backup import fill, wait_archived
-from harness.cluster import HOLDFASTCTL, Cluster, control, holdfastctl, leader_of, run, wait_until
+from harness.cluster import HOLDFASTCTL, Cluster, control, holdfastctl, leader_of, run, record_of_directory, wait_until
 from harness.standby import has_value, restore, standby_of, timelines
 
 
@@ -73,7 +73,7 @@ def test_flushed_writes_are_listed_and_complete_only_with_a_quorum(archived, rep
     status, changes, messages = lost(repository)
     assert status == 1 and set(changes) == keys("lost", 20) and "demoted so far: 1" in messages
     first.wait_for("the old data can be deleted").kill()
-    assert list(pathlib.Path(archived.directory).glob("**/*.diverged-*/archived"))
+    assert any(record_of_directory(old)["archived"] for old in first.old_directories)
 
     demote(archived.nodes[1], repository).kill()
     status, changes, _ = lost(repository)

@@ -112,7 +112,7 @@ def test_a_promoted_member_can_be_forced(repository):
         [node] = group.start().nodes
         old.nodes[0].kill()
         holdfastctl(node.endpoint, "standby", "promote")
-        wait_until(lambda: os.path.exists(os.path.join(node.member_dir, "forced")), "the promotion did not end")
+        wait_until(lambda: node.record["state"] == "member", "the promotion did not end")
         node.kill()
         node.flags = [*node.flags[:4], "--backup-repository", repository, "--force-new-cluster"]
         node.start().wait_for("this member is now the only member")

@@ -24,7 +24,7 @@ def wipe(node):
 
 
 def copies(node):
-    return list(pathlib.Path(node.directory).glob(node.name + "/member.unused-*"))
+    return list(pathlib.Path(node.directory).glob(node.name + "/member.old-*"))
 
 
 def member_id(node):
@@ -143,7 +143,7 @@ def test_a_group_that_has_lost_all_disks_can_be_promoted(promoted):
 
 
 def test_a_blank_member_whose_cluster_is_lost_becomes_a_standby_again(primary, repository):
-    restart(primary, "--standby-of", repository, "--auto-replace=false")
+    restart(primary, "--standby-of", repository, "--if-empty=wait")
     node, *others = primary.nodes
     wipe(node).start()
     wait_until(lambda: any(BLANK in other.log for other in others), "the leader sees no blank member")

@@ -129,20 +129,6 @@ def test_damaged_data_is_not_replaced_by_another_cluster(site, tmp_path):
     wait_until(lambda: site.read() == "old", "the standby did not recover")
 
 
-@pytest.mark.parametrize("is_set_aside", [False, True])
-def test_an_interrupted_swap_is_completed(site, is_set_aside):
-    site.standby.start()
-    wait_until(lambda: site.read() == "old", "the write was not replicated")
-    site.standby.stop()
-    data = pathlib.Path(site.standby.member_dir)
-    shutil.copytree(data, f"{data}.holdfast-replacement", ignore=shutil.ignore_patterns("*.sock"))
-    pathlib.Path(f"{data}.holdfast-replacement", "witness").touch()
-    if is_set_aside:
-        data.rename(f"{data}.diverged-1700000000")
-    site.standby.start().wait_ready()
-    assert (data / "witness").exists() and len(site.copies()) == 1
-
-
 def test_an_operators_directories_are_left_alone(site):
     site.standby.start().wait_ready().stop()
     files = [pathlib.Path(f"{site.standby.member_dir}.{suffix}", "file") for suffix in ("copy", "replacement")]
@@ -281,7 +267,7 @@ def test_a_waiting_promotion_does_not_outlive_authentication(site):
     wait_archived(site.cluster)
     blocker.unlink()
     standby.wait_for("the caller may not promote this standby")
-    assert pathlib.Path(standby.member_dir, "role").read_text() == "follows\n"
+    assert standby.record["state"] == "standby"
 
 
 def test_a_switch_to_a_closed_standby_stops_no_writes(site):
@@ -323,12 +309,13 @@ def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, t
 
 def test_a_standby_recovers_its_minimum_recovery_point_from_its_journal(site, tmp_path):
     before = copy_archive(site.root, tmp_path / "before")
-    site.standby.start().wait_ready()
+    record = pathlib.Path(site.standby.start().wait_ready().member_dir, "identity")
+    earlier = record.read_bytes()
     site.enable_auth()
     wait_until(site.demands_a_user, "the write was not replicated")
     site.standby.kill()
     site.cluster.nodes[0].kill()
-    pathlib.Path(site.standby.member_dir, "min-recovery-point").unlink()  # the crash came before the write
+    record.write_bytes(earlier)  # the crash came before the write
     shutil.rmtree(site.root)
     before.rename(site.root)
     site.standby.start().wait_for(ROLLED_BACK)

@@ -48,15 +48,15 @@ def test_a_listen_address_is_resolved_again(tmp_path):
         node.wait_ready()
 
 
-@pytest.mark.parametrize("role, message", [("--standby-of", "nothing to follow yet"),
-                                           ("--fork-of", "waiting for the backup repository")])
-def test_a_copy_outlasts_an_outage_during_the_download(backup, tmp_path, role, message):
+@pytest.mark.parametrize("stop, message", [("", "nothing to follow yet"),
+                                           ("latest", "waiting for the backup repository")])
+def test_a_copy_outlasts_an_outage_during_the_download(backup, tmp_path, stop, message):
     with Cluster(1, ["--backup-repository", backup.url]) as cluster:
         put(cluster.start(), "key", "real")
         wait_archived(cluster)
         wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
         node = Node("copy", cluster.directory, *free_ports(2),
-                    [role, backup.url, "--encryption-key", f"command:echo {KEY}"])
+                    ["--standby-of", backup.url, f"--stop-at={stop}", "--encryption-key", f"command:echo {KEY}"])
         cluster.nodes.append(node)
         outage = gate(node, backup.url, calls="get*/base/*/[!m]*", action="exit 75")  # all but the manifest
         outage.touch()

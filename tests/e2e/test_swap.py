@@ -151,16 +151,16 @@ def test_a_member_keeps_its_data_and_identity_and_can_go_back(etcd, end):
         node.kill()
         assert revision_of(node.start().wait_ready().endpoint) == state[0] + 1
         node.stop()
-        assert files_of(node.member_dir + ".etcd") == files
+        assert files_of(node.old_directories[-1]) == files
 
         node.program = etcd.program
         assert node.start().wait_exit() != 0
         os.rename(node.member_dir, node.member_dir + ".holdfast")
-        shutil.copytree(node.member_dir + ".etcd", node.member_dir)
+        shutil.copytree(node.old_directories[-1], node.member_dir)
         assert state_of(node.start().wait_ready()) == state
         stop(node)
         swap(node)
-        assert state_of(node) == state and os.path.isdir(node.member_dir + ".etcd-2")
+        assert state_of(node) == state and len(node.old_directories) == 2
 
 
 def test_a_cluster_that_was_never_written_to(etcd):
@@ -213,8 +213,8 @@ def test_an_interrupted_switch_is_repeated_or_completed():
         swap(node)
         node.stop()
         # Before the exchange, after which etcd ran again.
-        os.rename(node.member_dir, node.member_dir + ".converted")
-        os.rename(node.member_dir + ".etcd", node.member_dir)
+        os.rename(node.member_dir, node.member_dir + ".next")
+        os.rename(node.old_directories[-1], node.member_dir)
         node.program = Etcd.program
         write_mix(node.start().wait_ready(), 200)
         state = state_of(node)
@@ -223,10 +223,10 @@ def test_an_interrupted_switch_is_repeated_or_completed():
         assert state_of(node) == state
         node.stop()
         # After the exchange.
-        files = files_of(node.member_dir + ".etcd")
-        os.rename(node.member_dir + ".etcd", node.member_dir + ".converted")
+        files = files_of(node.old_directories[-1])
+        os.rename(node.old_directories[-1], node.member_dir + ".next")
         swap(node)
-        assert state_of(node) == state and files_of(node.member_dir + ".etcd") == files
+        assert state_of(node) == state and files_of(node.old_directories[-1]) == files
 
 
 # ---- clusters ----
@@ -342,7 +342,7 @@ def test_etcds_files_cannot_be_converted_again_once_the_cluster_knows_the_member
         for node in sorted(cluster.nodes, key=lambda node: node is leader):
             node.kill()
         os.rename(leader.member_dir, leader.member_dir + ".holdfast")
-        os.rename(leader.member_dir + ".etcd", leader.member_dir)
+        os.rename(leader.old_directories[-1], leader.member_dir)
         swap(*(node for node in cluster.nodes if node is not leader))
         leader.start()
         wait_until(lambda: "formed with another disk" in leader.log or READY in leader.log)
@@ -643,7 +643,7 @@ def test_a_member_that_is_converted_after_an_automatic_restore_rejoins(backup):
         stop(learner, *voters)
         for node in cluster.nodes:
             node.flags = [*node.flags, "--backup-repository", backup.url, "--backup-heartbeat-timeout=2s",
-                          "--restore-if-empty"]
+                          "--if-empty=restore"]
         swap(*voters)
         holdfastctl(voters[0].endpoint, "put", "key", "kept")
         wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")

@@ -557,7 +557,10 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
                                      { 9, 2 },
                                      7,
                                      "http://a:1",
-                                     false };
+                                     false,
+                                     2,
+                                     { .generation = 1 },
+                                     NULL };
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_rpc_request(&(struct peer_rpc_request){ 1, bytes }, FRAME_BYTES_MAX));
     put_frame(peer_encode_rpc_response(&(struct peer_rpc_response){ 1, bytes, 1, bytes },

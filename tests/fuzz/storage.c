@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "proto/entry.h"
-#include "storage/disk/identity.h"
+#include "server/lifecycle/record.h"
 #include "storage/disk/repair_marker.h"
 #include "storage/journal/journal.h"
 #include "storage/store/meta.h"
@@ -412,10 +412,10 @@ static void identity_run(struct slice input)
     struct io *io = fake_io_io(fake);
     int root_fd = fake_io_root(fake);
     file_create(io, root_fd, "identity", slice_of(copy, r.left.size));
-    struct identity *identity = calloc(1, sizeof *identity);
+    struct node_record *identity = calloc(1, sizeof *identity);
     ASSERT(identity != NULL);
-    if (identity_load(io, root_fd, identity) == IDENTITY_OK)
-        ASSERT(identity->bootstrap_bytes <= IDENTITY_BOOTSTRAP_BYTES_MAX);
+    if (record_load(io, root_fd, identity) == 0)
+        ASSERT(identity->bootstrap_bytes <= BOOTSTRAP_BYTES_MAX);
     free(identity);
     free(copy);
     fake_io_free(fake);
@@ -423,18 +423,19 @@ static void identity_run(struct slice input)
 
 static void identity_seeds(fuzz_seed_fn *add, void *owner)
 {
-    static struct identity identity = {
-        .cluster_id = 7, .member_id = 3, .formed = true, .bootstrap = { 8, 1 }, .bootstrap_bytes = 2
-    };
+    static struct node_record identity = { .cluster_id = 7,
+                                           .member_id = 3,
+                                           .state = STATE_MEMBER,
+                                           .bootstrap = { 8, 1 },
+                                           .bootstrap_bytes = 2 };
     struct fake_io *fake = fake_io_new(1);
     struct io *io = fake_io_io(fake);
     int root_fd = fake_io_root(fake);
     uint8_t bytes[256];
-    ASSERT(identity_save(io, root_fd, &identity) == IDENTITY_OK);
-    int64_t size = fake_disk_path_size(fake_io_disk(fake), "identity");
-    ASSERT(size > 0 && size <= (int64_t)sizeof bytes);
-    fake_disk_peek(fake_io_disk(fake), "identity", 0, bytes, (size_t)size);
-    add_sealed(add, owner, "formed", slice_of(bytes, (size_t)size));
+    ASSERT(record_save(io, root_fd, &identity) == 0);
+    fake_disk_peek(fake_io_disk(fake), "identity", 0, bytes, sizeof bytes);
+    enum { AT_SIZE = 20, AT_PAYLOAD = 24 }; /* one copy without its padding, so that it reseals */
+    add_sealed(add, owner, "member", slice_of(bytes, AT_PAYLOAD + get_le32(bytes + AT_SIZE)));
     fake_io_free(fake);
 }
 

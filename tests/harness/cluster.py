@@ -6,6 +6,7 @@ thread per node drains its log, so that a verbose node never blocks on a full pi
 
 import codecs
 import contextlib
+import glob
 import json
 import os
 import shutil
@@ -76,6 +77,15 @@ class Node:
     @property
     def member_dir(self):
         return os.path.join(self.data_dir, "member")
+
+    @property
+    def record(self):
+        return record_of_directory(self.data_dir)
+
+    @property
+    def old_directories(self):
+        """Those that it has set aside, oldest first."""
+        return sorted(glob.glob(f"{glob.escape(self.member_dir)}.old-*"))
 
     @property
     def client_url(self):
@@ -255,6 +265,10 @@ def etcdctl(endpoints, *arguments, check=True, stdin=b""):
 
 def holdfastctl(endpoints, *arguments, check=True, stdin=b""):
     return run([HOLDFASTCTL, f"--endpoints={endpoints}", *arguments], check=check, stdin=stdin)
+
+
+def record_of_directory(path):
+    return json.loads(run([HOLDFASTCTL, "data-dir", "show", path, "-w", "json"]).stdout)
 
 
 def status(node):

@@ -20,3 +20,8 @@ def put(cluster, key, value):
 def get(node, key):
     """Reads the key linearizably through this node."""
     return etcdctl(node.endpoint, "get", key, "--print-value-only").stdout.decode().strip()
+
+
+def listed_urls(node):
+    """The peer URLs in the --initial-cluster that a Cluster has given to the node."""
+    return ",".join(member.partition("=")[2] for member in node.flags[1].split(","))

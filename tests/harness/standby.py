@@ -41,7 +41,7 @@ class Site:
 
     def copies(self):
         data = pathlib.Path(self.standby.member_dir)
-        return list(data.parent.glob(data.name + ".diverged-*"))
+        return list(data.parent.glob(data.name + ".old-*"))
 
     def enable_auth(self):
         for words in ["user add root:secret", "user grant-role root root", "auth enable"]:

@@ -238,7 +238,7 @@ def test_switch_from_etcd(site, tag):
         for machine in machines:
             machine.path("/tmp/holdfast.yaml").rename(machine.path(MANIFEST))
         writer.check(*machines)
-        assert all(machine.path("/var/lib/etcd/member.etcd").is_dir() for machine in machines)
+        assert all(any(machine.path("/var/lib/etcd").glob("member.old-*")) for machine in machines)
 
         wait_until(lambda: first.api.call("GET", "/readyz")[0] == 200, "the API server did not recover")
         set_image(first, NEXT_TAG)

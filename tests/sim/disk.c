@@ -197,6 +197,24 @@ int sim_disk_remove(struct io *io, int dir_fd, const char *name)
     return sim_proc_may_continue(p) ? fake_disk_remove(p->host->disk, dir_fd, name) : -EIO;
 }
 
+/* Every other host has a file system without RENAME_EXCHANGE. */
+int sim_disk_exchange(struct io *io, int dir_fd, const char *one, const char *other)
+{
+    struct sim_proc *p = proc_of(io);
+    if ((p->sim->options.seed + p->host->index) % 2 == 0)
+        return -EINVAL;
+    return sim_proc_may_continue(p) ? fake_disk_exchange(p->host->disk, dir_fd, one, other) : -EIO;
+}
+
+int sim_disk_remove_tree(struct io *io, int dir_fd, const char *name)
+{
+    struct sim_proc *p = proc_of(io);
+    int err = 0;
+    while (err == 0)
+        err = sim_proc_may_continue(p) ? fake_disk_remove_leaf(p->host->disk, dir_fd, name) : -EIO;
+    return err == -ENOENT ? 0 : err;
+}
+
 int sim_disk_lock(struct io *io, int dir_fd, const char *name)
 {
     struct sim_proc *p = proc_of(io);

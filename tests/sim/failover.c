@@ -10,9 +10,9 @@
 #include "server/monitor/endpoints.h"
 #include "server/node/min_point.h"
 #include "tests/sim/check.h"
+#include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
-#include "tests/sim/standby_copy.h"
 
 enum {
     STEP_MS = 100,

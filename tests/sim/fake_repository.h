@@ -121,12 +121,6 @@ uint64_t fake_repository_first_proven_end(const struct sim *sim);
 
 /* ---- fake_repository_restore.c ---- */
 
-/* Creates a store in `dir` from the newest base backup. Returns false if there is none yet or the
- * repository is unreachable. */
-struct cipher_keys;
-bool fake_repository_store_make(struct fake_repository *fake_repository, const char *dir,
-                                const struct cipher_keys *keys, struct base *ret_base) MUST_USE;
-
 /* Like catalog_open, but if no timeline has a base backup, lists the log of the last one that it
  * tried. Nothing can be restored from such an archive, but standbys still read it. */
 struct catalog;

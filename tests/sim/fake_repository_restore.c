@@ -180,29 +180,6 @@ void fake_repository_check(struct sim *sim)
         damage_any(sim);
 }
 
-bool fake_repository_store_make(struct fake_repository *v, const char *dir,
-                                const struct cipher_keys *keys, struct base *ret_base)
-{
-    struct error error = { 0 };
-    struct loop *loop = fake_repository_loop_open();
-    struct repository *repository = fake_repository_reader_open(v);
-    struct catalog catalog;
-    struct replay *replay = NULL;
-    bool ok = catalog_open(&catalog, repository, "", "", &error);
-    if (ok) {
-        *ret_base = catalog.bases[catalog.base_count - 1];
-        const struct replay_options options = {
-            .loop = loop, .repository = repository, .dir = dir, .base = ret_base, .keys = keys
-        };
-        ok = replay_open(&replay, &options, &error);
-    }
-    replay_close(replay);
-    catalog_done(&catalog);
-    loop_close(loop);
-    repository_close(repository);
-    return ok;
-}
-
 bool fake_repository_catalog_open(struct catalog *c, struct repository *repository,
                                   const char *timeline, struct error *error)
 {

@@ -151,6 +151,7 @@ static bool part_make(struct fault_state *p, size_t at, enum member_change_type 
     case MEMBER_WANT_WITNESS: /* fake_witness_want */
     case MEMBER_ADD_WITNESS:
     case MEMBER_FORGET_WITNESS:
+    case MEMBER_MOVE:
         break;
     }
     return c->id != 0;

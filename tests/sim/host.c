@@ -1,18 +1,18 @@
 #include "tests/sim/host.h"
 
 #include <arpa/inet.h>
-#include <errno.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 
 #include "base/assert.h"
+#include "server/backup/restore/directory.h"
 #include "server/cluster/waiting.h"
+#include "server/lifecycle/run.h"
+#include "server/node/replica/transition.h"
 #include "storage/disk/keyring.h"
-#include "storage/disk/role.h"
 #include "tests/sim/check.h"
+#include "tests/sim/directory.h"
 #include "tests/sim/fake_witness.h"
 
 enum {
@@ -38,13 +38,6 @@ static struct io_addr addr_of(uint32_t index, uint16_t port)
     struct io_addr addr = { .sa_size = sizeof ipv4 };
     memcpy(&addr.sa, &ipv4, sizeof ipv4);
     return addr;
-}
-
-static void store_dir_make(const struct sim_host *h)
-{
-    char dir[SIM_PATH_BYTES];
-    snprintf(dir, sizeof dir, "%s/%s", h->sim->options.scratch, h->name);
-    ASSERT(mkdir(dir, 0700) == 0 || errno == EEXIST);
 }
 
 static void name_assign(struct sim_host *h, enum sim_host_kind kind)
@@ -87,25 +80,21 @@ void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim
         return;
     h->window = calloc(1, sizeof *h->window);
     ASSERT(h->window);
+    h->record = calloc(1, sizeof *h->record);
+    ASSERT(h->record);
     h->disk = fake_disk_new();
     int n =
         snprintf(h->store_path, sizeof h->store_path, "%s/%s/snap", sim->options.scratch, h->name);
     ASSERT(n > 0 && (size_t)n < sizeof h->store_path);
-    store_dir_make(h);
+    data_store_clear(h);
     sim_host_flags_parse(h, NULL);
-}
-
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
-{
-    IGNORE(st == NULL || type < 0 || ftw == NULL, "everything is removed");
-    return remove(path);
 }
 
 static void store_remove(const struct sim_host *h)
 {
     char dir[SIM_PATH_BYTES];
     snprintf(dir, sizeof dir, "%s/%s", h->sim->options.scratch, h->name);
-    IGNORE(nftw(dir, remove_one, 16, FTW_DEPTH | FTW_PHYS), "the directory may not exist");
+    directory_remove(dir);
 }
 
 void sim_host_done(struct sim_host *h)
@@ -124,6 +113,7 @@ void sim_host_done(struct sim_host *h)
         return;
     free(h->window);
     fake_disk_free(h->disk);
+    free(h->record);
     store_remove(h);
     options_done(&h->flags);
 }
@@ -183,6 +173,7 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
     if (h->proc->is_dead)
         return;
     h->exit_code = code;
+    h->exit_event = node_final_event(sim_host_node(h));
     error_set(&h->exit_text, "%s", text);
     sim_proc_kill(h->proc);
     if (!h->proc->in_turn)
@@ -202,38 +193,6 @@ static void on_closed(void *owner)
     h->daemon = NULL;
     if (!h->proc->is_dead)
         event_set(&h->sim->events, &h->reap_event, h->sim->now_us);
-}
-
-static void on_joined(void *owner, const struct daemon_join *join)
-{
-    struct sim_host *h = owner;
-    if (h->proc->is_dead)
-        return;
-    sim_trace_line(h->sim, "%s rejoins as member %" PRIx64, h->name, join->member_id);
-    h->rejoin = *join;
-    h->is_stopping = true;
-    daemon_close(h->daemon, 0, on_closed, h);
-}
-
-static void on_restored(void *owner)
-{
-    struct sim_host *h = owner;
-    if (h->proc->is_dead)
-        return;
-    h->must_install = h->is_stopping = true;
-    daemon_close(h->daemon, 0, on_closed, h);
-}
-
-/* Does what holdfastd does once the daemon has closed. */
-static void rejoin(struct sim_host *h)
-{
-    if (h->could_vote)
-        sim_fail(h->sim, "%s discards a disk that has been allowed to vote", h->name);
-    sim_host_wipe(h);
-    h->has_other_history = false;
-    h->join = h->rejoin;
-    h->member_id = h->join.member_id;
-    sim_host_start_later(h, START_US_MIN);
 }
 
 /* Picks one of three values. The choice changes with each restart, so that the same data is used
@@ -323,17 +282,18 @@ static void check_exit(struct sim_host *h)
     if (h->starts_again)
         sim_host_start_later(h, RESTART_US);
     h->starts_again = false;
-    if (h->exit_code == EXIT_CODE_OK || h->exit_code == h->expected_exit_code)
+    if (h->exit_code == EXIT_CODE_OK ||
+        (h->exit_code == h->expected_exit_code && h->exit_event != EVENT_ASSIGNED))
         return;
     if (!sim_host_exit_is_justified(h))
         sim_fail(h->sim, "%s exited unexpectedly with code %d: %s", h->name, (int)h->exit_code,
                  h->exit_text.message);
     else if (h->exit_code == EXIT_CODE_REMOVED)
         sim_host_retire(h);
-    else if (h->exit_code == EXIT_CODE_REPAIR)
+    else if (h->exit_code == EXIT_CODE_RESTART)
         sim_host_start_later(h, START_US_MIN);
-    else if (h->exit_code == EXIT_CODE_DIVERGED)
-        h->lacks_copy = ++h->copies > 0;
+    else if (h->has_damaged_copy)
+        h->lacks_copy = true;
     else if (h->damage != DAMAGE_VOTE) /* else it awaits a replacement */
         sim_host_start_later(h, RESTART_US);
 }
@@ -342,7 +302,6 @@ static void check_exit(struct sim_host *h)
 static void reap(struct sim_host *h)
 {
     struct sim_proc *p = h->proc;
-    bool rejoins = h->rejoin.cluster_id != 0 && !h->daemon && !h->wants_power_cut;
     event_cancel(&h->sim->events, &h->reap_event);
     sim_proc_kill(p);
     sim_net_proc_gone(p, !h->wants_power_cut);
@@ -364,9 +323,6 @@ static void reap(struct sim_host *h)
     h->is_serving = false;
     h->is_stopping = false;
     sim_check_on_end(h);
-    if (rejoins)
-        rejoin(h);
-    h->rejoin = (struct daemon_join){ 0 };
     if (!h->sim->has_operator)
         check_exit(h);
 }
@@ -400,29 +356,36 @@ bool sim_host_must_serve(const struct sim_host *h)
     return member && !member->is_in_maintenance;
 }
 
+static bool restart_is_justified(const struct sim_host *h)
+{
+    if (h->exit_event == EVENT_NONE)
+        return h->damage == DAMAGE_STORE || h->changes_role || h->disk_faults.has_refused_snapshot;
+    if (h->exit_event == EVENT_REMOVED || h->exit_event == EVENT_EXCLUDED)
+        return sim_check_was_removed(h->sim, h->member_id);
+    return h->exit_event == EVENT_ASSIGNED ||
+           (h->changes_role && h->exit_event != EVENT_YIELDED && h->exit_event != EVENT_REFUSED);
+}
+
 bool sim_host_exit_is_justified(const struct sim_host *h)
 {
     switch (h->exit_code) {
     case EXIT_CODE_OK:
         return true;
-    case EXIT_CODE_REPAIR:
-        return h->damage == DAMAGE_STORE || h->changes_role || h->disk_faults.has_refused_snapshot;
+    case EXIT_CODE_RESTART:
+        return restart_is_justified(h);
     case EXIT_CODE_IO:
         return h->disk_faults.has_failed;
     case EXIT_CODE_NO_SPACE:
         return h->disk_faults.was_full;
     case EXIT_CODE_CORRUPT:
-        return h->damage == DAMAGE_VOTE;
+        return h->damage == DAMAGE_VOTE || h->has_damaged_copy;
     case EXIT_CODE_REMOVED:
         return sim_check_was_removed(h->sim, h->member_id);
-    case EXIT_CODE_DIVERGED:
-        return h->changes_role;
     case EXIT_CODE_FAILURE:
     case EXIT_CODE_USAGE:
     case EXIT_CODE_ADDRESS:
     case EXIT_CODE_FOREIGN_DATA:
     case EXIT_CODE_LOCKED_DATA:
-    case EXIT_CODE_BLANK_DISK:
     case EXIT_CODE_KERNEL:
     case EXIT_CODE_VERSION:
         break;
@@ -458,17 +421,40 @@ static int64_t disk_space(const char *path)
 const struct operator_keys *sim_host_encryption(const struct sim_host *h)
 {
     static const struct operator_keys operator_key = { .count = 1 };
-    bool is_encrypted = /* a restore is staged before the simulated directory has keys */
-        !h->staging && !h->sim->options.uses_defaults && (h->sim->options.seed + h->index) % 3 == 0;
+    bool is_encrypted =
+        !h->sim->options.uses_defaults && (h->sim->options.seed + h->index) % 3 == 0;
     return is_encrypted ? &operator_key : NULL;
 }
 
-/* Returns the join options, or NULL once the node has changed its role and relies on its flags. */
-static const struct daemon_join *join_of(struct sim_host *h)
+/* The flags of a host that `member add` has named are fixed, so it is told its ID directly. */
+static int assignment_deliver(struct sim_host *h)
 {
-    bool has_changed =
-        h->changes_role && role_load(&h->proc->io, h->flags.member_dir).kind != ROLE_MEMBER;
-    return h->join.cluster_id != 0 && !has_changed ? &h->join : NULL;
+    const struct lifecycle_event event = { .kind = EVENT_ASSIGNED, .assigned = h->join };
+    struct io *io = &h->proc->io;
+    int fd = layout_dir_create(io, h->flags.member_dir);
+    if (fd < 0)
+        return fd;
+    io->ops->file_close(io, fd);
+    return lifecycle_run(io, h->flags.member_dir, &event, h->record);
+}
+
+static enum exit_code daemon_start(struct sim_host *h, const struct daemon_options *options)
+{
+    int err = data_directory_start(h);
+    if (err == 0 && h->record->state == STATE_EMPTY && h->join.cluster_id != 0)
+        err = assignment_deliver(h);
+    if (err != 0)
+        return node_directory_error(h->flags.member_dir, err, &h->exit_text);
+    enum exit_code code = daemon_open(&h->daemon, options, &h->exit_text);
+    const struct node *node = sim_host_node(h);
+    h->has_damaged_copy = daemon_needs_copy(h->daemon, code);
+    if (node)
+        h->exit_event = node_final_event(node);
+    memcpy(h->incarnation, (code == EXIT_CODE_OK ? node_record_of(node) : h->record)->incarnation,
+           INCARNATION_BYTES);
+    if (code != EXIT_CODE_OK && record_is_blank(h->record)) /* it may have taken another */
+        memset(h->incarnation, 0, INCARNATION_BYTES);
+    return code;
 }
 
 bool sim_host_start(struct sim_host *h)
@@ -477,6 +463,7 @@ bool sim_host_start(struct sim_host *h)
     event_cancel(&h->sim->events, &h->restart);
     h->start_count++;
     h->exit_code = EXIT_CODE_OK;
+    h->exit_event = EVENT_NONE;
     error_clear(&h->exit_text);
     h->proc = sim_proc_new(h, on_turn_end, h);
     h->proc->crash_after = h->start_crash_after;
@@ -491,14 +478,13 @@ bool sim_host_start(struct sim_host *h)
         .send_request = sim_join_request,
         .on_fatal = on_fatal,
         .on_serving = on_serving,
-        .on_joined = on_joined,
-        .on_restored = on_restored,
-        .staging = h->staging,
+        .record = h->record,
+        .restore = h->restore,
+        .copy = standby_copy_stage,
         .owner = h,
     };
     struct sim_proc *before = sim_proc_enter(h->proc);
-    options.join = join_of(h);
-    enum exit_code code = daemon_open(&h->daemon, &options, &h->exit_text);
+    enum exit_code code = daemon_start(h, &options);
     sim_proc_enter(before);
     if (h->proc->is_dead) {
         sim_trace_line(h->sim, "%s dies during startup", h->name);
@@ -601,8 +587,8 @@ void sim_host_wipe(struct sim_host *h)
     ASSERT(h->window);
     h->disk = fake_disk_new();
     h->could_vote = h->is_reverted = false;
-    store_remove(h);
-    store_dir_make(h);
+    memset(h->incarnation, 0, sizeof h->incarnation);
+    data_store_clear(h);
 }
 
 void sim_host_assign_member(struct sim_host *h, uint64_t cluster_id, uint64_t member_id)
@@ -613,7 +599,7 @@ void sim_host_assign_member(struct sim_host *h, uint64_t cluster_id, uint64_t me
     h->was_repairing = false;
     h->is_used = true;
     h->member_id = member_id;
-    h->join = (struct daemon_join){
+    h->join = (struct assignment){
         .cluster_id = cluster_id,
         .member_id = member_id,
     };

@@ -37,13 +37,6 @@ struct sim_disk_faults {
     bool has_refused_snapshot;
 };
 
-/* What a standby's data directory passes on to the copy that replaces it. */
-struct sim_heritage {
-    uint8_t min_point[64]; /* the file's contents */
-    size_t min_point_size; /* 0: none */
-    bool has_caught_up;
-};
-
 struct sim_host {
     struct sim *sim;
     uint32_t index;
@@ -92,25 +85,27 @@ struct sim_host {
     uint64_t member_id;                /* 0: not known yet */
     bool could_vote;                   /* it has been allowed to vote as this member */
     struct raft_config_at last_config; /* in force at the end of its last turn */
-    struct daemon_join join;           /* cluster_id 0: an initial member */
-    struct daemon_join
-        rejoin; /* obtained by a blank daemon, which is closing; cluster_id 0: none */
+    struct assignment join;     /* the ID for a blank disk; cluster_id 0: it has only its flags */
+    struct node_record *record; /* at its last start */
+    uint8_t incarnation[INCARNATION_BYTES]; /* of the directory that it last opened; 0: wiped */
+    uint8_t next_incarnation[INCARNATION_BYTES];   /* of the last one built for it */
     char peer_urls[SIM_PEER_PORTS][SIM_URL_BYTES]; /* it listens on all of these */
     bool starts_again;                             /* restart it once it has exited */
     bool wants_power_cut;                          /* cut the power when the process dies */
     uint64_t start_crash_after; /* as in sim_host_kill_within, from the start; 0: never */
     enum exit_code exit_code;   /* of the last process that exited on its own */
     struct error exit_text;
-    const struct staged_restore_ops *staging; /* for --restore-if-empty */
-    void *staging_owner;
-    bool must_install; /* its last process ended so that its staged restore is installed */
-    bool changes_role; /* it may restart as a standby, or as a member again */
-    bool lacks_copy;   /* it must be bootstrapped as a standby, from a blank disk */
-    uint32_t copies;   /* how often it had to discard its data for that */
-    struct sim_heritage heritage; /* for its next copy */
-    bool has_other_history;       /* a scenario lets it begin one, which the checkers ignore */
-    bool is_cut_off;              /* from the archive */
-    bool is_cut_off_from_second;  /* from the second repository, which only scenarios add */
+    enum lifecycle_event_kind exit_event; /* with EXIT_CODE_RESTART */
+    bool has_damaged_copy;      /* that process was a standby's, and could not open its data */
+    staged_restore_fn *restore; /* for --if-empty=restore */
+    void (*on_replaced)(void *owner); /* a transition has replaced its directory; may be NULL */
+    void *owner;
+    bool changes_role;           /* it may restart as a standby, or as a member again */
+    bool lacks_copy;             /* it must be bootstrapped as a standby, from a blank disk */
+    uint32_t copies;             /* how often it had to discard its data for that */
+    bool has_other_history;      /* a scenario lets it begin one, which the checkers ignore */
+    bool is_cut_off;             /* from the archive */
+    bool is_cut_off_from_second; /* from the second repository, which only scenarios add */
     bool is_cut_off_from_witness;
     bool is_repository_hung; /* its repository jobs wait, even if they are cancelled */
     bool drops_join_queries; /* those that are sent to it */

@@ -30,7 +30,7 @@ bool sim_join_request(const char *url, struct wire_filter *filter,
     if (!h || caller->is_dead || h->proc->is_paused || !sim_host_inspect(h) ||
         h->drops_join_queries)
         return false;
-    if (caller->host->staging && sim_net_link(&h->sim->net, caller->host->index, h->index)->blocked)
+    if (caller->host->restore && sim_net_link(&h->sim->net, caller->host->index, h->index)->blocked)
         return false;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_on_join(sim_host_node(h), query, ret_answer);

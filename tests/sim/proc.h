@@ -140,6 +140,8 @@ int sim_disk_rename(struct io *io, int dir_fd, const char *from, const char *to)
 int sim_disk_remove(struct io *io, int dir_fd, const char *name);
 int sim_disk_lock(struct io *io, int dir_fd, const char *name);
 int sim_disk_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags);
+int sim_disk_exchange(struct io *io, int dir_fd, const char *one, const char *other);
+int sim_disk_remove_tree(struct io *io, int dir_fd, const char *name);
 int sim_disk_dir_sync(struct io *io, int dir_fd);
 bool sim_disk_has_error(struct sim_host *h, uint32_t ppm);
 bool sim_disk_is_full(struct sim_host *h);

@@ -4,8 +4,8 @@
 
 #include "base/assert.h"
 #include "tests/sim/check.h"
+#include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"
-#include "tests/sim/standby_copy.h"
 
 enum {
     GAP_US = 4000000,   /* longest gap between two faults */

@@ -21,11 +21,11 @@ static const struct scenario *const tables[] = {
     scenarios_of_groups,      scenarios_of_upgrades,    scenarios_of_fences,
     scenarios_of_blank_disks, scenarios_of_histories,   scenarios_of_archiving,
     scenarios_of_forcing,     scenarios_of_switchovers, scenarios_of_aborts,
-    scenarios_of_operators,   scenarios_of_healing,     scenarios_of_sites,
-    scenarios_of_restores,    scenarios_of_storage,     scenarios_of_rebuilds,
-    scenarios_of_gaps,        scenarios_of_budgets,     scenarios_of_returns,
-    scenarios_of_stale_disks, scenarios_of_integrity,   scenarios_of_damage,
-    scenarios_of_placement,   scenarios_of_slow_disks,
+    scenarios_of_operators,   scenarios_of_healing,     scenarios_of_moves,
+    scenarios_of_sites,       scenarios_of_restores,    scenarios_of_storage,
+    scenarios_of_rebuilds,    scenarios_of_gaps,        scenarios_of_budgets,
+    scenarios_of_returns,     scenarios_of_stale_disks, scenarios_of_integrity,
+    scenarios_of_damage,      scenarios_of_placement,   scenarios_of_slow_disks,
 };
 
 static const char FAILOVER[] = "failover";
@@ -60,7 +60,7 @@ static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t
             .seed = seed,
             .node_count = c->node_count ? c->node_count : 3,
             .spare_count = is_of(c, scenarios_of_histories) ? c->node_count - 1
-                           : is_of(c, scenarios_of_healing)
+                           : is_of(c, scenarios_of_healing) || is_of(c, scenarios_of_moves)
                                ? c->node_count - HEALING_INITIAL_MEMBERS
                                : 0,
             .standby_count = has_region ? STANDBYS : 0,

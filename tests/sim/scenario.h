@@ -52,6 +52,7 @@ extern const struct scenario scenarios_of_rebuilds[];    /* likewise */
 extern const struct scenario scenarios_of_blank_disks[]; /* with an archive */
 extern const struct scenario scenarios_of_histories[];   /* with a single initial member */
 extern const struct scenario scenarios_of_healing[];     /* with HEALING_INITIAL_MEMBERS */
+extern const struct scenario scenarios_of_moves[];       /* likewise */
 extern const struct scenario scenarios_of_operators[];   /* with an archive (operator/world.h) */
 extern const struct scenario scenarios_of_restores[];    /* likewise */
 

@@ -7,8 +7,8 @@
 #include "rpc.pb-c.h"
 #include "server/backup/standby/roll_forward.h"
 #include "server/node/inspect.h"
-#include "storage/disk/role.h"
 #include "tests/sim/check.h"
+#include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
 
@@ -182,11 +182,7 @@ static void test_standby(struct scenario_run *s)
     struct sim_host *h = scenario_host(s, survivor);
     if (scenario_has_failed(s))
         return;
-    struct sim_proc *before = sim_proc_enter(h->proc);
-    int err = role_save(&h->proc->io, h->flags.member_dir, &(struct role){ .kind = ROLE_STANDBY });
-    sim_proc_enter(before);
-    scenario_expect(s, err == 0, "%s could not save its role", h->name);
-    h->changes_role = true;
+    data_directory_forge(h, STATE_STANDBY, NULL);
     sim_host_kill(h);
     scenario_advance(s, 100);
     scenario_start_node(s, survivor);

@@ -212,8 +212,18 @@ static void wipe_and_start(struct scenario_run *s, uint32_t node)
     if (h->proc)
         return; /* it is closing in order to rejoin */
     sim_host_wipe(h);
-    h->join = (struct daemon_join){ 0 }; /* it has only its flags */
+    h->join = (struct assignment){ 0 }; /* it has only its flags */
     scenario_start_node(s, node);
+}
+
+/* A node that --initial-cluster does not list gets the listed members in --join. */
+static void auto_join_set(struct sim_host *h)
+{
+    h->is_used = true;
+    h->flags.if_empty = IF_EMPTY_JOIN;
+    for (size_t i = 0; i < HEALING_INITIAL_MEMBERS && !strstr(h->flags.initial_cluster, h->name);
+         i++)
+        h->flags.join.texts[h->flags.join.count++] = h->sim->hosts[i].peer_urls[0];
 }
 
 static bool is_healed(struct scenario_run *s, uint32_t node)
@@ -250,7 +260,7 @@ static void test_no_replacement(struct scenario_run *s)
 {
     bool is_off = prng_below(&s->rng, 2);
     for (uint32_t i = 0; i < host_count(s); i++)
-        scenario_host(s, i)->flags.auto_replace = !is_off;
+        scenario_host(s, i)->flags.if_empty = is_off ? IF_EMPTY_WAIT : IF_EMPTY_REPLACE;
     start(s);
     uint32_t leader = scenario_leader(s);
     uint32_t node = (leader + 1) % HEALING_INITIAL_MEMBERS;
@@ -270,7 +280,7 @@ static void test_learner_wiped(struct scenario_run *s)
     start_slow(s);
     uint32_t leader = scenario_leader(s);
     uint32_t voter = (leader + 1) % HEALING_INITIAL_MEMBERS;
-    scenario_host(s, HEALING_INITIAL_MEMBERS)->flags.auto_join = true;
+    auto_join_set(scenario_host(s, HEALING_INITIAL_MEMBERS));
     add(s, HEALING_INITIAL_MEMBERS, leader, AUTO_PROMOTE_HIDDEN);
     wipe_and_start(s, voter);
     wipe_and_start(s, HEALING_INITIAL_MEMBERS);
@@ -308,7 +318,7 @@ static void test_joiner_dies(struct scenario_run *s)
     start_slow(s);
     for (uint32_t i = HEALING_INITIAL_MEMBERS; i <= last; i++) {
         struct sim_host *h = scenario_host(s, i);
-        h->is_used = h->flags.auto_join = true;
+        auto_join_set(h);
         scenario_start_node(s, i);
         scenario_advance(s, SETTLE_MS);
         scenario_expect(s, sim_check_is_member(s->sim, h->member_id), "%s cannot join", h->name);
@@ -349,7 +359,7 @@ static void test_mistyped_replacement(struct scenario_run *s)
         s, strstr(sim_host_waits_for(h), typo) && strstr(sim_host_waits_for(h), h->peer_urls[0]),
         "the node does not name both URLs");
 
-    scenario_host(s, AUTOMATIC)->is_used = scenario_host(s, AUTOMATIC)->flags.auto_join = true;
+    auto_join_set(scenario_host(s, AUTOMATIC));
     scenario_start_node(s, AUTOMATIC);
     wait_healed(s, AUTOMATIC);
 
@@ -383,12 +393,14 @@ static void test_initial_members_wiped(struct scenario_run *s)
     scenario_expect(s, strcmp(scenario_get(s, 0, "key").value, "kept") == 0, "a write is lost");
 }
 
-/* Every host has the same flags, as in a StatefulSet. The simulator fails the run if a process
+/* Every host keeps its flags, as in a StatefulSet. The simulator fails the run if a process
  * exits. */
 static void test_random_healing(struct scenario_run *s)
 {
-    for (uint32_t i = 0; i < host_count(s); i++)
-        scenario_host(s, i)->flags.auto_join = true;
+    for (uint32_t i = 0; i < host_count(s); i++) {
+        auto_join_set(scenario_host(s, i));
+        scenario_host(s, i)->is_used = i < HEALING_INITIAL_MEMBERS;
+    }
     start(s);
     scenario_put(s, scenario_leader(s), "key", "kept");
     for (int done = 0; done < 50 && !scenario_has_failed(s);) {
@@ -457,8 +469,8 @@ static void test_list_has_grown(struct scenario_run *s)
     uint64_t cluster_id = sim_host_inspect(scenario_host(s, 0))->cluster_id;
     for (uint32_t i = 0; i < host_count(s); i++) {
         struct sim_host *h = scenario_host(s, i);
-        h->is_used = h->flags.auto_join = true;
         h->flags.initial_cluster = list;
+        auto_join_set(h);
         if (i >= HEALING_INITIAL_MEMBERS)
             scenario_start_node(s, i);
     }
@@ -480,8 +492,8 @@ static void test_stale_address(struct scenario_run *s)
     start(s);
     scenario_host(s, 0)->stale_url = url;
     snprintf(list, sizeof list, "other=%s,%s=%s", url, h->name, h->peer_urls[0]);
-    h->is_used = h->flags.auto_join = true;
     h->flags.initial_cluster = list;
+    auto_join_set(h);
     scenario_start_node(s, HEALING_INITIAL_MEMBERS);
     scenario_advance(s, 5 * SETTLE_MS);
     scenario_expect(s, sim_check_config(s->sim)->member_count == HEALING_INITIAL_MEMBERS,
@@ -505,7 +517,8 @@ static void test_lists_differ(struct scenario_run *s)
             s, strstr(sim_host_waits_for(scenario_host(s, i)), "another --initial-cluster"),
             "a member does not report that the lists differ");
     scenario_host(s, 1)->flags.initial_cluster = scenario_host(s, 0)->flags.initial_cluster;
-    wipe_and_start(s, 1); /* holdfastd empties an unused directory before it opens the daemon */
+    sim_host_kill(scenario_host(s, 1));
+    scenario_start_node(s, 1);
     scenario_advance(s, SETTLE_MS);
     scenario_expect(s, strstr(sim_host_waits_for(scenario_host(s, 0)), "once all initial members"),
                     "a member still reports that the lists differ");
@@ -546,15 +559,15 @@ const struct scenario scenarios_of_healing[] = {
       test_any_accepted_change, 7 },
     { "replacements-limited", "a member that keeps losing its disk is replaced less often",
       test_replacements_are_limited, 3 },
-    { "no-replacement",
-      "a blank member is not replaced in maintenance, or with --auto-replace=false",
+    { "no-replacement", "a blank member is not replaced in maintenance, or with --if-empty=wait",
       test_no_replacement, 3 },
     { "learner-wiped", "a blank learner does not prevent replacements", test_learner_wiped, 4 },
     { "wiped-while-recorded", "a member that loses its disk before that is recorded is replaced",
       test_wiped_while_recorded, 4 },
     { "joiner-dies", "a node that dies while it joins holds up no other, and is removed again",
       test_joiner_dies, 7 },
-    { "mistyped-replacement", "--join waits for an unstarted replacement, but --auto-join does not",
+    { "mistyped-replacement",
+      "--join waits for an unstarted replacement, but --if-empty=join does not",
       test_mistyped_replacement, 5 },
     { "initial-members-wiped", "blank initial members hear from the members that joined them",
       test_initial_members_wiped, 7 },
@@ -562,7 +575,7 @@ const struct scenario scenarios_of_healing[] = {
       test_random_healing, 5 },
     { "majority-bootstrap", "a majority bootstraps only on request, and the late member joins",
       test_majority_bootstrap, 3 },
-    { "list-has-grown", "nodes that were added to --initial-cluster join with --auto-join",
+    { "list-has-grown", "nodes that were added to --initial-cluster join with --if-empty=join",
       test_list_has_grown, 7 },
     { "stale-address", "a node does not join the cluster that a stale address leads to",
       test_stale_address, 4 },

@@ -25,7 +25,7 @@ static void wipe(struct scenario_run *s, uint32_t node)
     sim_host_kill(h);
     sim_host_wipe(h);
     h->has_other_history = true;
-    h->expected_exit_code = EXIT_CODE_BLANK_DISK;
+    h->expected_exit_code = EXIT_CODE_RESTART;
 }
 
 static void start(struct scenario_run *s, uint32_t node)
@@ -37,7 +37,7 @@ static void start(struct scenario_run *s, uint32_t node)
 static void expect_exit(struct scenario_run *s, uint32_t node, const char *text)
 {
     const struct sim_host *h = scenario_host(s, node);
-    scenario_wait_exit(s, node, EXIT_CODE_BLANK_DISK);
+    scenario_wait_exit(s, node, EXIT_CODE_RESTART);
     scenario_expect(s, strstr(h->exit_text.message, text), "%s did not say \"%s\", but: %s",
                     h->name, text, h->exit_text.message);
 }
@@ -325,7 +325,7 @@ static void test_yield(struct scenario_run *s)
     expect_exit(s, FIRST, "yields");
     scenario_isolate(s, FIRST);
     start(s, FIRST);
-    expect_exit(s, FIRST, "has yielded");
+    expect_waiting(s, FIRST, "not a member of the cluster yet");
     expect_real_cluster(s);
 }
 

@@ -7,10 +7,10 @@
 #include "server/node/inspect.h"
 #include "server/node/replica/repair.h"
 #include "tests/sim/check.h"
+#include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
-#include "tests/sim/standby_copy.h"
 
 enum {
     NODES = 3,

@@ -284,7 +284,9 @@ void scenario_wait_exit(struct scenario_run *s, uint32_t node, enum exit_code co
 {
     struct sim_host *h = scenario_host(s, node);
     h->expected_exit_code = code;
-    for (uint64_t ms = 0; !scenario_has_failed(s) && (h->proc || h->exit_code != code); ms++) {
+    for (uint64_t ms = 0; !scenario_has_failed(s) &&
+                          (h->proc || h->exit_code != code || h->exit_event == EVENT_ASSIGNED);
+         ms++) {
         if (ms == TIMEOUT_MS)
             sim_fail(s->sim, "%s did not exit with code %d within %d s", h->name, (int)code,
                      TIMEOUT_MS / 1000);

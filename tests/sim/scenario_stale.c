@@ -36,20 +36,20 @@ static void expect_replaced(struct scenario_run *s, uint32_t node)
     struct sim_host *h = scenario_host(s, node);
     uint64_t old_id = h->member_id;
     uint64_t term = scenario_term(s);
-    h->expected_exit_code = EXIT_CODE_BLANK_DISK;
+    h->expected_exit_code = EXIT_CODE_RESTART;
     scenario_start_node(s, node);
-    scenario_wait_exit(s, node, EXIT_CODE_BLANK_DISK);
+    scenario_wait_exit(s, node, EXIT_CODE_RESTART);
     if (scenario_has_failed(s))
         return;
     /* No leader can tell it again, so only its own record keeps it from voting. */
     scenario_isolate(s, node);
     sim_host_cut_power(h);
     sim_host_power_on(h);
-    if (!scenario_expect(s, !sim_host_start(h), "%s starts from the old copy again", h->name))
-        return;
-    scenario_unblock_all(s);
-    sim_host_wipe(h); /* holdfastd sets the directory aside */
     scenario_start_node(s, node);
+    scenario_advance(s, 2);
+    scenario_expect(s, h->record->state == STATE_EMPTY, "%s starts from the old copy again",
+                    h->name);
+    scenario_unblock_all(s);
     scenario_wait_serving(s, node);
     scenario_expect(s, h->member_id != old_id, "it serves under its old ID");
     scenario_expect(s, scenario_term(s) == term, "unexpected election");
@@ -218,7 +218,7 @@ static void test_half_full_crashes(struct scenario_run *s)
     uint32_t leader = fall_behind(s, 1);
     struct sim_host *h = scenario_host(s, (leader + 1) % 3);
     scenario_start_node(s, h->index);
-    scenario_wait_exit(s, h->index, EXIT_CODE_REPAIR);
+    scenario_wait_exit(s, h->index, EXIT_CODE_RESTART);
     if (scenario_has_failed(s))
         return;
     scenario_isolate(s, h->index);
@@ -253,7 +253,7 @@ static void test_half_full_repair(struct scenario_run *s)
         return;
     h->damage = DAMAGE_STORE;
     scenario_start_node(s, h->index);
-    scenario_wait_exit(s, h->index, EXIT_CODE_REPAIR);
+    scenario_wait_exit(s, h->index, EXIT_CODE_RESTART);
     if (!scenario_has_failed(s) && scenario_expect(s, sim_host_start(h), "it does not start"))
         scenario_expect(s, raft_vote_pos(sim_host_inspect(h)->raft).index > 0, "it abstains");
     scenario_heal(s);

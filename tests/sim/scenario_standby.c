@@ -2,23 +2,17 @@
 #include "operations.pb-c.h"
 #include "server/backup/archiver/archives.h"
 #include "server/node/inspect.h"
-#include "storage/disk/role.h"
+#include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
 
 enum { FIRST_TERM = 1000000, TIMEOUT_MS = 60000 };
 
-/* Writes a role to the data directory, as a promotion would. */
-static void role_set(struct scenario_run *s, uint32_t node, const struct role *role)
+/* Makes a member a standby or, with a plan, a promoted one. */
+static void role_set(struct scenario_run *s, uint32_t node, const struct promotion_plan *plan)
 {
-    struct sim_host *h = scenario_host(s, node);
-    if (scenario_has_failed(s))
-        return;
-    struct sim_proc *before = sim_proc_enter(h->proc);
-    int err = role_save(&h->proc->io, h->flags.member_dir, role);
-    sim_proc_enter(before);
-    scenario_expect(s, err == 0, "%s could not save its role", h->name);
-    h->changes_role = true;
+    if (!scenario_has_failed(s))
+        data_directory_forge(scenario_host(s, node), plan ? STATE_PROMOTED : STATE_STANDBY, plan);
 }
 
 static bool is_member(struct scenario_run *s, uint32_t node, uint32_t members)
@@ -55,17 +49,14 @@ static void wait_archived(struct scenario_run *s)
  * the same time. The third is down, and learns of the promotion from the archive. */
 static void test_two_are_promoted(struct scenario_run *s)
 {
-    const struct role initial_member = { .kind = ROLE_INITIAL_MEMBER,
-                                         .first_term = FIRST_TERM,
-                                         .bumps = true };
-    const struct role standby = { .kind = ROLE_STANDBY };
+    const struct promotion_plan initial_member = { .first_term = FIRST_TERM, .bumps = true };
     fake_repository_heal(s->sim->fake_repository);
     scenario_start(s);
     int64_t before = scenario_put(s, scenario_leader(s), "key", "before");
     wait_archived(s);
     uint32_t late = (uint32_t)prng_below(&s->rng, 3);
     for (uint32_t i = 0; i < 3; i++)
-        role_set(s, i, i == late ? &standby : &initial_member);
+        role_set(s, i, i == late ? NULL : &initial_member);
     for (uint32_t i = 0; i < 3 && !scenario_has_failed(s); i++)
         sim_host_kill(scenario_host(s, i));
     scenario_advance(s, 100);
@@ -385,13 +376,12 @@ static void test_three_groups(struct scenario_run *s)
 {
     static const char *const groups[] = { "n1=http://10.0.0.1:2380", "n2=http://10.0.0.2:2380",
                                           "n3=http://10.0.0.3:2380" };
-    const struct role standby = { .kind = ROLE_STANDBY };
     fake_repository_heal(s->sim->fake_repository);
     scenario_start(s);
     scenario_put(s, scenario_leader(s), "key", "before");
     wait_archived(s);
     for (uint32_t i = 0; i < 3; i++)
-        role_set(s, i, &standby);
+        role_set(s, i, NULL);
     for (uint32_t i = 0; i < 3 && !scenario_has_failed(s); i++) {
         sim_host_kill(scenario_host(s, i));
         scenario_host(s, i)->flags.initial_cluster = groups[i];

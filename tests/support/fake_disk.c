@@ -268,9 +268,8 @@ int fake_disk_rename(struct fake_disk *d, int dir_fd, const char *from, const ch
     return 0;
 }
 
-int fake_disk_remove(struct fake_disk *d, int dir_fd, const char *name)
+static int name_remove(struct fake_disk *d, struct fake_file *dir, const char *name)
 {
-    struct fake_file *dir = dir_find(d, dir_fd);
     if (!dir)
         return -EIO;
     struct fake_name *entry = name_find(dir, name);
@@ -281,6 +280,38 @@ int fake_disk_remove(struct fake_disk *d, int dir_fd, const char *name)
     d->used_bytes -= entry->file->size;
     names_push(dir);
     name_drop(dir, name);
+    return 0;
+}
+
+int fake_disk_remove(struct fake_disk *d, int dir_fd, const char *name)
+{
+    return name_remove(d, dir_find(d, dir_fd), name);
+}
+
+int fake_disk_remove_leaf(struct fake_disk *d, int dir_fd, const char *name)
+{
+    struct fake_file *dir = dir_find(d, dir_fd);
+    struct fake_name inner;
+    int err;
+    while ((err = name_remove(d, dir, name)) == -ENOTEMPTY) {
+        dir = name_find(dir, name)->file;
+        inner = names_now(dir)->names[0];
+        name = inner.name;
+    }
+    return err;
+}
+
+int fake_disk_exchange(struct fake_disk *d, int dir_fd, const char *one, const char *other)
+{
+    struct fake_file *dir = dir_find(d, dir_fd);
+    if (!dir)
+        return -EIO;
+    if (!name_find(dir, one) || !name_find(dir, other))
+        return -ENOENT;
+    struct fake_file *first = name_find(dir, one)->file;
+    names_push(dir);
+    name_set(dir, one, name_find(dir, other)->file);
+    name_set(dir, other, first);
     return 0;
 }
 
@@ -355,6 +386,13 @@ struct fake_disk *fake_disk_copy(const struct fake_disk *d)
     struct fake_disk *copy = fake_disk_new();
     copy->root = file_copy(copy, d->root);
     return copy;
+}
+
+void fake_disk_graft(struct fake_disk *d, const char *name, const struct fake_disk *from)
+{
+    name_set(d->root, name, file_copy(d, from->root));
+    d->root->states[0] = *names_now(d->root);
+    d->root->state_count = 1;
 }
 
 static void sector_persist(struct fake_file *file, size_t sector)

@@ -44,6 +44,14 @@ int fake_disk_write(struct fake_disk *d, int fd, struct slice bytes, uint64_t of
 int fake_disk_sync(struct fake_disk *d, int fd); /* on a directory, syncs its entries */
 int fake_disk_rename(struct fake_disk *d, int dir_fd, const char *from, const char *to);
 int fake_disk_remove(struct fake_disk *d, int dir_fd, const char *name);
+int fake_disk_exchange(struct fake_disk *d, int dir_fd, const char *one, const char *other);
+
+/* Removes one file or empty directory of a tree, so that a crash can interrupt its deletion.
+ * Returns -ENOENT once nothing is left. */
+int fake_disk_remove_leaf(struct fake_disk *d, int dir_fd, const char *name);
+
+/* Durably copies the root of `from` to a directory in the root of `d`, which it replaces. */
+void fake_disk_graft(struct fake_disk *d, const char *name, const struct fake_disk *from);
 
 /* Simulates a torn write: an arbitrary subset of its sectors reaches the cache. */
 void fake_disk_write_torn(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset,

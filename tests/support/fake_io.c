@@ -401,6 +401,22 @@ static int fake_file_remove(struct io *io, int dir_fd, const char *name)
     return err != 0 ? err : fake_disk_remove(f->disk, dir_fd, name);
 }
 
+static int fake_dir_exchange(struct io *io, int dir_fd, const char *one, const char *other)
+{
+    struct fake_io *f = fake(io);
+    int err = call_begin(f, FAKE_IO_DIR_OP);
+    return err != 0 ? err : fake_disk_exchange(f->disk, dir_fd, one, other);
+}
+
+static int fake_tree_remove(struct io *io, int dir_fd, const char *name)
+{
+    struct fake_io *f = fake(io);
+    int err = 0;
+    while (err == 0 && (err = call_begin(f, FAKE_IO_DIR_OP)) == 0)
+        err = fake_disk_remove_leaf(f->disk, dir_fd, name);
+    return err == -ENOENT ? 0 : err;
+}
+
 static int fake_file_lock(struct io *io, int dir_fd, const char *name)
 {
     struct fake_io *f = fake(io);
@@ -493,6 +509,8 @@ static const struct io_ops fake_ops = {
     .file_lock = fake_file_lock,
     .dir_open = fake_dir_open,
     .dir_sync = fake_dir_sync,
+    .dir_exchange = fake_dir_exchange,
+    .tree_remove = fake_tree_remove,
     .offload = fake_offload,
     .pause = fake_pause,
     .cancel = fake_cancel,

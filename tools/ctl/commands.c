@@ -84,6 +84,8 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_diff_command,
     &ctl_restore_command,
     &ctl_recover_plan_command,
+    &ctl_data_dir_show_command,
+    &ctl_data_dir_accept_command,
 
     &ctl_standby_status_command,
     &ctl_standby_switch_command,

@@ -70,7 +70,7 @@ $(B)/tests/libsupport.a: $(SUPPORT_O)
 	$(Q)$(AR) qcs $@ $^
 
 $(B)/holdfast-sim: private ALL_LDFLAGS += $(SIM_WRAP) $(NEXT_WRAP)
-$(B)/holdfast-sim: $(SIM_O) $(NEXT_O) $(call support,fake_disk counts_check) $(LIB)
+$(B)/holdfast-sim: $(SIM_O) $(NEXT_O) $(call support,fake_disk fake_io counts_check) $(LIB)
 	$(LINK)
 
 # This program exports its own open, pwrite, fdatasync and so on, which LMDB calls instead of libc's.

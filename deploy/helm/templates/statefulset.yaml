@@ -56,8 +56,7 @@ spec:
             - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
             - --initial-advertise-peer-urls={{ $scheme }}://$(POD_NAME).{{ $domain }}:2380
             - --initial-cluster=$(INITIAL_CLUSTER)
-            - --strict-initial-cluster
-            - --auto-join
+            - --if-empty={{ if and .Values.backup.repository .Values.backup.restoreIfEmpty }}restore{{ else }}join{{ end }}
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --auto-compaction-retention={{ .Values.autoCompactionRetention }}
             - --quota-backend-bytes=80%
@@ -80,9 +79,6 @@ spec:
             {{- end }}
             {{- with .Values.backup.repository }}
             - {{ printf "--backup-repository=%s" . | quote }}
-            {{- if $.Values.backup.restoreIfEmpty }}
-            - --restore-if-empty
-            {{- end }}
             {{- end }}
             {{- if .Values.backup.keysSecret }}
             - --backup-keys=/etc/holdfast/keys/backup.keys

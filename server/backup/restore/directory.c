@@ -3,34 +3,26 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/assert.h"
 #include "rpc/loop/loop.h"
+#include "rpc/loop/plain_files.h"
 #include "server/backup/restore/wait.h"
-#include "server/cluster/move.h"
+#include "server/lifecycle/switch.h"
 #include "server/members/bootstrap.h"
 #include "server/members/epoch.h"
-#include "server/members/initial_members.h"
-#include "storage/disk/identity.h"
 #include "storage/disk/layout.h"
 #include "storage/disk/operator_keys.h"
-#include "storage/disk/role.h"
-#include "storage/disk/whole_file.h"
 #include "storage/journal/journal.h"
 
 enum {
-    DIRECTORIES_OPEN = 8,
     SEGMENT_BYTES = 16 << 20, /* the journal keeps this size, which fits the largest requests */
     SEGMENTS_MAX = 4,
     SEGMENTS_CREATED = 2, /* by a new journal */
 };
-
-#define UNFINISHED    ".restoring"
-#define RESTORED_FILE "restored"
 
 /* ---- the flags ---- */
 
@@ -54,9 +46,11 @@ static bool members_read(struct directory *d)
 static void directory_init(struct directory *d, const struct directory_options *options,
                            struct error *error)
 {
-    *d = (struct directory){
-        .options = options, .error = error, .io = loop_io(options->loop), .dir_fd = -1
-    };
+    *d = (struct directory){ .options = options,
+                             .error = error,
+                             .io = loop_io(options->loop),
+                             .dir_fd = -1,
+                             .lock_fd = -1 };
     membership_init(&d->members);
     for (size_t i = 0; i < sizeof d->incarnation; i += sizeof(uint64_t)) {
         uint64_t random = d->io->ops->random(d->io);
@@ -77,7 +71,6 @@ void directory_open_copy(struct directory *d, const struct directory_options *op
 {
     directory_init(d, options, error);
     d->cluster_id = cluster_id;
-    d->member_id = identity_replica_id(d->incarnation);
     d->is_replica = true;
 }
 
@@ -114,97 +107,36 @@ void directory_open_converted(struct directory *d, const struct directory_option
 
 /* ---- the directory ---- */
 
-static int entry_remove(const char *path, const struct stat *st, int kind, struct FTW *where)
-{
-    (void)st, (void)kind, (void)where;
-    return remove(path);
-}
-
-/* statx reports mount points only since Linux 5.8, and a bind mount may have its parent's st_dev.
- * Renaming "." always fails, but with EXDEV only if the target is on another mount. */
-bool directory_is_link_or_mount(const char *path)
-{
-    struct stat st;
-    if (lstat(path, &st) == 0 && S_ISLNK(st.st_mode))
-        return true;
-    int fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    bool is_mount = renameat(fd, ".", fd, "../.") != 0 && errno == EXDEV;
-    close(fd);
-    return is_mount;
-}
-
 void directory_remove(const char *path)
 {
-    IGNORE(nftw(path, entry_remove, DIRECTORIES_OPEN, FTW_DEPTH | FTW_PHYS) != 0,
-           "either it does not exist, or creating it again reports the error");
+    struct io *io = plain_files_io();
+    IGNORE(io->ops->tree_remove(io, AT_FDCWD, path), "creating it again reports the error");
 }
 
-/* Returns the descriptor of the directory's lock if its identity satisfies `holds`, or else -1. */
-static int lock_if(struct io *io, const char *member_dir, bool (*holds)(const struct identity *))
+/* Locks the directory if its record satisfies `holds`. */
+static bool lock_if(struct io *io, const char *member_dir,
+                    bool (*holds)(const struct node_record *), struct layout_lock *ret_lock)
 {
-    struct identity *identity = malloc(sizeof *identity);
-    int dir_fd = io->ops->dir_open(io, AT_FDCWD, member_dir, 0);
-    int lock_fd = -1;
+    struct node_record *r = malloc(sizeof *r);
+    *ret_lock = (struct layout_lock){ -1, -1 };
     /* The first load keeps the lock file out of other directories; the second is the valid one. */
-    bool ok = identity && dir_fd >= 0 && identity_load(io, dir_fd, identity) == IDENTITY_OK &&
-              identity_lock(io, dir_fd, &lock_fd) == IDENTITY_OK &&
-              identity_load(io, dir_fd, identity) == IDENTITY_OK && holds(identity);
-    if (!ok && lock_fd >= 0)
-        io->ops->file_close(io, lock_fd);
-    if (dir_fd >= 0)
-        io->ops->file_close(io, dir_fd);
-    free(identity);
-    return ok ? lock_fd : -1;
+    bool ok = r && record_load_in(io, AT_FDCWD, member_dir, r) == 0 && holds(r) &&
+              layout_lock(io, member_dir, ret_lock) == 0 &&
+              record_load(io, ret_lock->dir_fd, r) == 0 && holds(r);
+    if (!ok)
+        layout_unlock(io, ret_lock);
+    free(r);
+    return ok;
 }
 
-/* Anything but these files is not ours to delete. The identity goes last, so that this can be
- * repeated. */
-static void clear_if(struct io *io, const char *member_dir, bool (*holds)(const struct identity *))
+static bool is_empty(const struct node_record *r)
 {
-    static const char *const names[] = {
-        "journal",          "store",        LAYOUT_STORE_DIR, LAYOUT_WAL_DIR, INITIAL_MEMBERS_FILE,
-        MOVE_LOCATION_FILE, "keys",         "reserve",        "control.sock", "forced",
-        "forced.new",       "identity.new", "identity",       "lock"
-    };
-    char path[DIRECTORY_PATH_BYTES_MAX];
-    int lock_fd = lock_if(io, member_dir, holds);
-    if (lock_fd < 0)
-        return;
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if ((size_t)snprintf(path, sizeof path, "%s/%s", member_dir, names[i]) < sizeof path)
-            directory_remove(path);
-    }
-    io->ops->file_close(io, lock_fd);
+    return r->state == STATE_EMPTY;
 }
 
-void directory_clear_if_unused(struct io *io, const char *member_dir)
+static bool is_unopened(const struct node_record *r)
 {
-    clear_if(io, member_dir, identity_is_unused);
-}
-
-static bool has_never_formed(const struct identity *identity)
-{
-    return identity->was_created_empty && !identity->formed;
-}
-
-bool directory_has_never_formed(struct io *io, const char *member_dir)
-{
-    int lock_fd = lock_if(io, member_dir, has_never_formed);
-    if (lock_fd >= 0)
-        io->ops->file_close(io, lock_fd);
-    return lock_fd >= 0;
-}
-
-void directory_clear_if_blank(struct io *io, const char *member_dir)
-{
-    clear_if(io, member_dir, has_never_formed);
-}
-
-static bool is_unused_restore(const struct identity *identity)
-{
-    return !identity->was_created_empty && !identity->formed;
+    return r->staging == STAGING_BUILT;
 }
 
 static bool is_leftover(const char *name)
@@ -213,10 +145,8 @@ static bool is_leftover(const char *name)
     return strtoul(name, &end, 10) > SEGMENTS_CREATED && strcmp(end, ".seg") == 0;
 }
 
-/* The marker goes last, so that this can be repeated, and before the journal can grow. */
 static int leftovers_remove(int dir_fd)
 {
-    static const char *const names[] = { "forced", "repair", "role", "yielded", RESTORED_FILE };
     int journal_fd = openat(dir_fd, "journal", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *journal = journal_fd >= 0 ? fdopendir(journal_fd) : NULL;
     if (!journal)
@@ -228,23 +158,16 @@ static int leftovers_remove(int dir_fd)
     if (err == 0 && fsync(journal_fd) != 0)
         err = -errno;
     closedir(journal);
-    for (size_t i = 0; err == 0 && i < sizeof names / sizeof names[0]; i++)
-        if (unlinkat(dir_fd, names[i], 0) == 0 ? fsync(dir_fd) != 0 : errno != ENOENT)
-            err = -errno;
+    if (err == 0 && (unlinkat(dir_fd, "repair", 0) == 0 ? fsync(dir_fd) != 0 : errno != ENOENT))
+        err = -errno;
     return err;
 }
 
 int directory_drop_leftovers(struct io *io, const char *member_dir)
 {
-    int dir_fd = open(member_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (dir_fd < 0)
-        return 0;
-    bool is_marked = faccessat(dir_fd, RESTORED_FILE, F_OK, 0) == 0;
-    int lock_fd = is_marked ? lock_if(io, member_dir, is_unused_restore) : -1;
-    int err = lock_fd >= 0 ? leftovers_remove(dir_fd) : 0;
-    if (lock_fd >= 0)
-        io->ops->file_close(io, lock_fd);
-    close(dir_fd);
+    struct layout_lock lock;
+    int err = lock_if(io, member_dir, is_unopened, &lock) ? leftovers_remove(lock.dir_fd) : 0;
+    layout_unlock(io, &lock);
     return err;
 }
 
@@ -266,39 +189,38 @@ static bool keys_make(struct directory *d)
 
 bool directory_vacate(struct io *io, const char *member_dir, struct error *error)
 {
-    directory_clear_if_unused(io, member_dir);
-    return rmdir(member_dir) == 0 || errno == ENOENT || layout_unusable(member_dir, errno, error);
+    struct layout_lock lock;
+    bool is_unused = lock_if(io, member_dir, is_empty, &lock);
+    layout_unlock(io, &lock);
+    int err = is_unused ? switch_remove_blank(io, member_dir) : rmdir(member_dir) == 0 ? 0 : -errno;
+    if (err == 0 || err == -ENOENT)
+        err = switch_recover(io, member_dir);
+    return err == 0 || layout_unusable(member_dir, -err, error);
 }
 
 bool directory_begin(struct directory *d)
 {
     const char *member_dir = d->options->member_dir;
-    if (!directory_vacate(d->io, member_dir, d->error))
+    if (!d->options->is_staged && !directory_vacate(d->io, member_dir, d->error))
         return false;
-    size_t name_bytes = strlen(member_dir);
-    while (name_bytes > 1 && member_dir[name_bytes - 1] == '/')
-        name_bytes--; /* the temporary directory must be a sibling, not a child */
-    int size = name_bytes < sizeof d->path ? snprintf(d->path, sizeof d->path, "%.*s" UNFINISHED,
-                                                      (int)name_bytes, member_dir)
-                                           : -1;
-    if (size < 0 || (size_t)size >= sizeof d->path) {
-        d->path[0] = '\0';
-        return error_set(d->error, "the path of --data-dir is too long");
-    }
-    directory_remove(d->path); /* left by an interrupted restore */
-    d->dir_fd = identity_dir_open(d->io, d->path);
-    if (d->dir_fd < 0)
-        return error_set(d->error, "cannot create %.200s: %s", d->path, strerror(-d->dir_fd));
+    int err = switch_next_path(member_dir, d->path);
+    if (err == 0)
+        err = switch_discard(d->io, member_dir);
+    d->dir_fd = err < 0 ? err : layout_dir_create(d->io, d->path);
+    d->lock_fd =
+        d->dir_fd < 0 ? d->dir_fd : d->io->ops->file_lock(d->io, d->dir_fd, LAYOUT_LOCK_FILE);
+    if (d->lock_fd < 0)
+        return error_set(d->error, "cannot create %.200s: %s", d->path,
+                         record_strerror(d->lock_fd));
     return keys_make(d);
 }
 
 void directory_done(struct directory *d)
 {
     membership_done(&d->members);
-    if (d->dir_fd >= 0)
-        d->io->ops->file_close(d->io, d->dir_fd);
-    if (d->path[0] != '\0')
-        directory_remove(d->path);
+    layout_unlock(d->io, &(struct layout_lock){ d->dir_fd, d->lock_fd });
+    if (d->lock_fd >= 0 && !d->is_finished)
+        IGNORE(switch_discard(d->io, d->options->member_dir), "the next start tries again");
 }
 
 /* ---- the journal ---- */
@@ -368,62 +290,53 @@ static bool journal_make(const struct directory *d, struct raft_pos applied)
 
 /* ---- finishing ---- */
 
-static bool identity_make(const struct directory *d)
+static int record_fill(const struct directory *d, struct node_record *r)
 {
-    struct identity *identity = calloc(1, sizeof *identity);
-    if (identity == NULL)
-        return error_set(d->error, "out of memory");
-    identity->cluster_id = d->cluster_id;
-    identity->member_id = d->member_id;
-    identity->was_restored_to_latest = d->is_latest;
-    identity->was_restored_automatically = d->is_automatic;
-    identity->was_converted = d->etcd_log != NULL;
-    identity->keys_id = keyring_id(&d->made_keys);
-    memcpy(identity->incarnation, d->incarnation, sizeof d->incarnation);
+    r->staging = STAGING_BUILT;
+    r->cluster_id = d->cluster_id;
+    r->member_id = d->member_id;
+    r->keys_id = keyring_id(&d->made_keys);
+    memcpy(r->incarnation, d->incarnation, sizeof d->incarnation);
     if (d->is_replica || d->etcd_log) {
-        identity->formed = identity->joined = true;
-        identity->bootstrap_bytes =
-            bootstrap_single(d->member_id, d->incarnation, identity->bootstrap).size;
+        r->state = d->is_replica ? STATE_STANDBY : STATE_MEMBER;
+        r->origin = d->is_replica ? ORIGIN_STANDBY : ORIGIN_ETCD;
+        record_form_alone(r, d->is_replica ? record_standby_id(r) : d->member_id);
+        return 0;
     }
-    enum identity_err err = identity_save(d->io, d->dir_fd, identity);
-    free(identity);
-    return err == IDENTITY_OK ||
-           error_set(d->error, "cannot write %.200s: %s", d->path, identity_strerror(err));
+    r->state = STATE_RESTORED;
+    r->origin = d->is_automatic ? ORIGIN_RESTORE_AUTOMATIC
+                : d->is_latest  ? ORIGIN_RESTORE_LATEST
+                                : ORIGIN_RESTORE;
+    return record_set_initial_members(r, &d->members);
 }
 
-static bool files_make(const struct directory *d)
+static bool record_make(const struct directory *d)
 {
-    const struct role role = { .kind = ROLE_STANDBY };
-    int err = 0;
-    if (d->is_replica)
-        err = role_save_at(d->io, d->dir_fd, &role);
-    else if (!d->etcd_log)
-        err = initial_members_save(d->io, d->dir_fd, &d->members);
-    if (err == 0 && !d->is_replica && !d->etcd_log)
-        err = whole_file_replace(d->io, d->dir_fd, RESTORED_FILE, RESTORED_FILE ".new",
-                                 slice_of_text(""));
+    struct node_record *r = calloc(1, sizeof *r);
+    int err = r ? record_fill(d, r) : -ENOMEM;
+    if (err == 0)
+        err = record_save(d->io, d->dir_fd, r);
     if (err == 0)
         err = layout_mark_log(d->path);
-    return err == 0 || error_set(d->error, "cannot write %.200s: %s", d->path, strerror(-err));
+    free(r);
+    return err == 0 ||
+           error_set(d->error, "cannot write %.200s: %s", d->path, record_strerror(err));
 }
 
-/* Renames the directory to its final name, which marks it as complete. */
-static bool name_assign(struct directory *d)
+/* There is no directory to replace, so one rename does the whole switch. */
+static bool name_assign(const struct directory *d)
 {
     const char *member_dir = d->options->member_dir;
     int err = d->io->ops->file_rename(d->io, AT_FDCWD, d->path, member_dir);
-    if (err < 0)
-        return error_set(d->error, "cannot rename %.200s to %.200s: %s", d->path, member_dir,
-                         strerror(-err));
-    d->path[0] = '\0';
-    int fd = identity_dir_open(d->io, member_dir); /* syncs the directory entry */
-    if (fd < 0)
-        return error_set(d->error, "cannot sync %.200s: %s", member_dir, strerror(-fd));
-    d->io->ops->file_close(d->io, fd);
-    return true;
+    if (err == 0)
+        err = layout_sync_parent(d->io, member_dir);
+    return err == 0 || error_set(d->error, "cannot rename %.200s to %.200s: %s", d->path,
+                                 member_dir, strerror(-err));
 }
 
 bool directory_finish(struct directory *d, struct raft_pos applied)
 {
-    return journal_make(d, applied) && identity_make(d) && files_make(d) && name_assign(d);
+    d->is_finished =
+        journal_make(d, applied) && record_make(d) && (d->options->is_staged || name_assign(d));
+    return d->is_finished;
 }

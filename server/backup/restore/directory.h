@@ -6,8 +6,8 @@
  * bootstraps like an empty one, except that all members must have the same state
  * (server/members/bootstrap.h).
  *
- * The directory has a temporary name until it is complete, so a member can never start from an
- * interrupted restore.
+ * The directory is built as member.next (server/lifecycle/switch.h), so a member can never start
+ * from an interrupted restore.
  *
  * Owner:    the caller (embedded).
  * Lifetime: directory_begin; the caller builds the store in `path`; directory_finish. Always call
@@ -29,9 +29,11 @@ struct loop;
 struct operator_keys;
 
 struct directory_options {
-    struct loop *loop;      /* borrowed, as are the strings */
-    const char *member_dir; /* must be absent, empty or unused (identity_is_unused) */
-    const char *name;       /* of this member */
+    struct loop *loop; /* borrowed, as are the strings */
+    const char *member_dir;
+    bool
+        is_staged; /* leave it as member.next; otherwise member_dir must be absent or STATE_EMPTY */
+    const char *name; /* of this member */
     const char *initial_cluster;
     const char *initial_cluster_token;
     const char *initial_advertise_peer_urls;
@@ -49,9 +51,10 @@ struct directory {
     bool is_replica;
     bool is_automatic;
     const struct journal_batch *etcd_log; /* NULL unless it is converted from etcd */
-    bool is_latest;                       /* for struct identity; the caller sets it */
-    char path[DIRECTORY_PATH_BYTES_MAX];  /* the temporary name; empty: not created */
-    int dir_fd;
+    bool is_latest;                       /* for the node record; the caller sets it */
+    char path[DIRECTORY_PATH_BYTES_MAX];  /* of member.next */
+    int dir_fd, lock_fd;
+    bool is_finished;
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
     struct cipher_keys made_keys;
     const struct cipher_keys *keys; /* for the store; NULL: not encrypted */
@@ -98,9 +101,6 @@ bool directory_finish(struct directory *d, struct raft_pos applied) MUST_USE;
 /* Removes the directory if it is unfinished. */
 void directory_done(struct directory *d);
 
-/* Whether the path is a symbolic link or a mount point, which a rename cannot replace. */
-bool directory_is_link_or_mount(const char *path);
-
 /* Removes a directory and everything in it. */
 void directory_remove(const char *path);
 
@@ -108,16 +108,5 @@ void directory_remove(const char *path);
  * At the first start, this removes the old files that the copy has not replaced. Does nothing to
  * any other directory. Blocks, and returns 0 or -errno. */
 int directory_drop_leftovers(struct io *io, const char *member_dir) MUST_USE;
-
-/* Removes the files of a blank member that refused to bootstrap, or was stopped first
- * (identity_is_unused). Does nothing to any other directory, or to one that is locked. Blocks. */
-void directory_clear_if_unused(struct io *io, const char *member_dir);
-
-/* The same for a directory that a cluster may know, but that has never been allowed to vote. Only
- * for one that node_is_blank has just accepted, since a former standby's looks the same. */
-void directory_clear_if_blank(struct io *io, const char *member_dir);
-
-/* Whether directory_clear_if_blank would clear it. */
-bool directory_has_never_formed(struct io *io, const char *member_dir);
 
 #endif

@@ -76,6 +76,7 @@ static bool directory_make(struct copy *s)
     const struct directory_options options = {
         .loop = s->loop,
         .member_dir = s->options->member_dir,
+        .is_staged = true,
         .encryption_key = s->options->encryption_key,
         .operator_keys = s->options->operator_keys,
     };
@@ -153,7 +154,7 @@ static bool recovery_target_find(struct copy *s, const char *text, uint64_t now_
     return !ret_target->is_unsigned ||
            error_set(s->error,
                      "restore point %.64s is not signed by this cluster: if you mean revision "
-                     "%" PRId64 ", pass that number to --fork-at",
+                     "%" PRId64 ", pass that number to --stop-at",
                      text, ret_target->revision);
 }
 

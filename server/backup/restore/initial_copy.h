@@ -1,4 +1,4 @@
-/* initial_copy.h: creates the data directory of a standby or a fork from the archive.
+/* initial_copy.h: builds member.next for a standby or a fork, from the archive.
  *
  * Thread:   one at a time; blocking.
  * Errors:   false, with a message and a hint in `error`. Nothing is left on disk. */

@@ -208,7 +208,7 @@ void demotion_turn_end(struct demotion *d, uint64_t now_ms)
     uint64_t wake_ms;
     if (d->job.is_running || role_change_is_pending(&d->change, now_ms) || !has_entered_cluster(d))
         return;
-    const struct role standby = { .kind = ROLE_STANDBY };
+    const struct lifecycle_event standby = { .kind = EVENT_SUPERSEDED };
     switch (d->state) {
     case DEMOTION_WATCHING:
         if (check_is_due(d, now_ms, &wake_ms))

@@ -11,9 +11,9 @@ enum { RESEND_MS = 500 };
 static void promote_send(struct initial_member *m, const struct membership_member *other)
 {
     struct peer_join_query query = {
-        .kind = m->role.bumps ? PEER_JOIN_PROMOTE_BUMP : PEER_JOIN_PROMOTE,
-        .first_term = m->role.first_term,
-        .point = m->role.point,
+        .kind = m->plan.bumps ? PEER_JOIN_PROMOTE_BUMP : PEER_JOIN_PROMOTE,
+        .first_term = m->plan.first_term,
+        .point = m->plan.point,
         .history = m->history,
     };
     struct peer_join_response response;
@@ -58,15 +58,15 @@ static void send_begin(struct initial_member *m)
  * clusters, none of which may reach a quorum. The one with the highest term wins. */
 static bool yield_to_rival(struct initial_member *m)
 {
-    uint64_t own = m->role.first_term;
+    uint64_t own = m->plan.first_term;
     return node_promotion_request(m->config->node)->first_term > own &&
            node_force_withdraw(m->config->node);
 }
 
 void initial_member_init(struct initial_member *m, const struct role_config *config,
-                         const struct role *role)
+                         const struct promotion_plan *plan)
 {
-    *m = (struct initial_member){ .config = config, .role = *role, .change.config = config };
+    *m = (struct initial_member){ .config = config, .plan = *plan, .change.config = config };
 }
 
 bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms)
@@ -78,7 +78,7 @@ bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms)
     if (m->is_late || yield_to_rival(m)) {
         /* As a standby, it will be promoted by the rival, or join late. */
         m->state = INITIAL_MEMBER_WITHDRAWING;
-        role_change_begin(&m->change, &(struct role){ .kind = ROLE_STANDBY });
+        role_change_begin(&m->change, &(struct lifecycle_event){ .kind = EVENT_SUPERSEDED });
     } else if (now_ms >= m->not_before_ms) {
         send_begin(m);
     } else {

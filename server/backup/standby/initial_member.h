@@ -22,7 +22,7 @@ enum initial_member_state {
 struct initial_member {
     const struct role_config *config;
     enum initial_member_state state;
-    struct role role; /* as loaded: the first term and the promotion point */
+    struct promotion_plan plan; /* as loaded: the first term and the promotion point */
     struct role_change change;
     uint64_t not_before_ms; /* for the next round of requests */
     struct log_limit refusals;
@@ -36,7 +36,7 @@ struct initial_member {
 };
 
 void initial_member_init(struct initial_member *m, const struct role_config *config,
-                         const struct role *role);
+                         const struct promotion_plan *plan);
 
 /* Returns true once the cluster has formed. The role is then finished and idle. */
 bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms);

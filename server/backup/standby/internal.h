@@ -73,11 +73,12 @@ struct standby {
     const struct role_config *config;
     enum standby_state state;
     const char *replace_reason; /* static; for STANDBY_REPLACING */
+    bool is_replaced_archived;  /* the archive has all writes of the data that is replaced */
     struct pending_promotion promotion;
     struct promotion_dry_run dry_run;
     struct group_check group_check; /* the other half of the dry run */
     struct late_join late_join;
-    struct role next_role; /* ROLE_MEMBER: none */
+    struct lifecycle_event next_role; /* EVENT_NONE: none */
     struct role_change change;
     struct log_receiver log_receiver;
     struct probe probe;

@@ -114,7 +114,7 @@ static void copy_request(struct standby *s, const char *why)
     const uint64_t index = node_status(s->config->node).last_index;
     const struct raft_pos last = { node_log_term(s->config->node, index), index };
     if (lineage_pos_is_later(&s->newest_base, &own) &&
-        (!s->config->copy || s->config->copy(s->config->owner, s->cluster_id, &own, last))) {
+        s->config->copy(s->config->owner, s->cluster_id, &own, last, &s->is_replaced_archived)) {
         s->state = STANDBY_REPLACING;
         s->replace_reason = why;
     }
@@ -159,7 +159,7 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
         return;
     }
     if (s->has_followed || s->log_receiver.wall_ms != 0) {
-        s->config->restart(s->config->owner, EXIT_CODE_REPAIR,
+        s->config->restart(s->config->owner, EXIT_CODE_RESTART,
                            "the cluster that this standby followed has been superseded; restarting "
                            "to follow its successor");
         return;
@@ -458,7 +458,7 @@ void standby_read_feed(struct standby *s)
 static bool switchover_needs_members(const struct standby *s)
 {
     return standby_awaits_fence(s) ||
-           (s->promotion.fence.index > 0 && s->next_role.first_term == 0 &&
+           (s->promotion.fence.index > 0 && s->next_role.promotion.first_term == 0 &&
             error_is_set(&s->job.last_error));
 }
 
@@ -468,7 +468,7 @@ static bool switchover_needs_members(const struct standby *s)
 bool standby_may_follow_members(const struct standby *s)
 {
     const struct node *node = s->config->node;
-    bool changes_role = standby_is_promoting(s) || s->next_role.kind != ROLE_MEMBER;
+    bool changes_role = standby_is_promoting(s) || s->next_role.kind != EVENT_NONE;
     if (s->state != STANDBY_FOLLOWING || (changes_role && !switchover_needs_members(s)))
         return false;
     if (s->scanned_ms == 0)

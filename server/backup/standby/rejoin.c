@@ -30,8 +30,8 @@ static bool is_from_current_cluster(const struct standby *s, const struct node_d
 /* A fenced cluster is about to be superseded. */
 static bool may_give_up_copy(const struct standby *s)
 {
-    return s->config->rejoin && s->empty_polls > 0 && !error_is_set(&s->job.last_error) &&
-           !standby_is_promoting(s) && s->next_role.kind == ROLE_MEMBER && !standby_is_fenced(s);
+    return s->empty_polls > 0 && !error_is_set(&s->job.last_error) && !standby_is_promoting(s) &&
+           s->next_role.kind == EVENT_NONE && !standby_is_fenced(s);
 }
 
 bool rejoin_turn(struct standby *s, uint64_t now_ms)
@@ -48,8 +48,11 @@ bool rejoin_turn(struct standby *s, uint64_t now_ms)
     }
     LOG_WARNF("the current cluster expects a member at this standby's peer URL; rejoining it",
               log_id("member", dial->to_member_id));
-    config->rejoin(config->owner, node_status(config->node).cluster_id, dial->to_member_id,
-                   dial->history);
+    const struct lifecycle_event event = {
+        .kind = EVENT_ASSIGNED,
+        .assigned = { node_status(config->node).cluster_id, dial->to_member_id, dial->history },
+    };
+    node_leave(config->node, &event, EXIT_CODE_IO, "joining the cluster");
     return true;
 }
 
@@ -64,7 +67,7 @@ bool rejoin_wait_turn_end(struct rejoin_wait *w, const struct role_config *confi
     if (now_ms < due_ms)
         io_wake_at(config->io, due_ms);
     else
-        config->restart(config->owner, EXIT_CODE_REPAIR,
+        config->restart(config->owner, EXIT_CODE_RESTART,
                         "no cluster with a leader dials this blank member any more; restarting as "
                         "a standby");
     return false;

@@ -6,7 +6,7 @@
  * repository shows as current. A superseded cluster fails the last test even if it does not know
  * yet, and a promotion expects no particular disk of the standbys that it still waits for.
  *
- * The owner then sets the copy aside, and opens a blank member under the ID that was dialled. That
+ * It then sets the copy aside, and restarts as a blank member under the ID that was dialled. That
  * member cannot vote (I7a), and is replaced like any other (server/cluster/blank.h). If its cluster
  * goes away first, it restarts, which makes it a standby again (server/daemon/startup.c). Each
  * round trip thus takes a leader that appears and then stays away.
@@ -21,7 +21,7 @@
 struct standby;
 
 /* Call while no job of the standby is running. Returns true if it has started a scan of the
- * repository, or has told the owner to rejoin. */
+ * repository, or is about to rejoin. */
 bool rejoin_turn(struct standby *s, uint64_t now_ms);
 
 struct rejoin_wait {

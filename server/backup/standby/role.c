@@ -22,35 +22,23 @@ bool role_await_min_point(const struct role_config *config)
     return false;
 }
 
-static void save_run(struct io_job *job)
+static const char *restart_reason(enum lifecycle_event_kind kind)
 {
-    struct role_change *change = LIST_ENTRY(job, struct role_change, job);
-    change->err = role_save(change->config->io, change->config->data_dir, &change->role);
-}
-
-static const char *restart_reason(enum role_kind kind)
-{
-    switch (kind) {
-    case ROLE_INITIAL_MEMBER:
+    if (kind == EVENT_PROMOTED)
         return "this standby was promoted; restarting to form a cluster";
-    case ROLE_JOINER:
+    if (kind == EVENT_INVITED)
         return "this standby's group has formed a cluster; restarting as a member";
-    case ROLE_STANDBY:
-        return "this member's cluster has been superseded; restarting as a standby of its "
-               "successor";
-    case ROLE_MEMBER:
-        break;
-    }
-    return "";
+    return "this member's cluster has been superseded; restarting as a standby of its successor";
 }
 
-static void save_fail(struct role_change *change)
+static void save_fail(struct role_change *change, int err)
 {
     struct error error;
-    error_set(&error, "cannot write %s/role: %s", change->config->data_dir, strerror(-change->err));
-    if (change->err != change->logged_err)
+    error_set(&error, "cannot write %s/identity: %s", change->config->data_dir,
+              record_strerror(err));
+    if (err != change->logged_err)
         LOG_WARNF("cannot change this node's role; retrying", log_text("why", error.message));
-    change->logged_err = change->err;
+    change->logged_err = err;
     change->not_before_ms = io_now_ms(change->config->io) + ROLE_RETRY_MS;
     if (change->on_failure)
         change->on_failure(change, error.message);
@@ -60,15 +48,15 @@ void role_change_restart(struct role_change *change)
 {
     const struct role_config *config = change->config;
     if (!change->is_stopped)
-        config->restart(config->owner, EXIT_CODE_REPAIR, restart_reason(change->role.kind));
+        config->restart(config->owner, EXIT_CODE_RESTART, restart_reason(change->role.kind));
 }
 
-static void save_done(struct io_job *job)
+static void save_done(struct record_update *update, int err)
 {
-    struct role_change *change = LIST_ENTRY(job, struct role_change, job);
+    struct role_change *change = LIST_ENTRY(update, struct role_change, update);
     change->is_running = false;
-    if (change->err < 0)
-        save_fail(change);
+    if (err < 0)
+        save_fail(change, err);
     else if (change->on_saved)
         change->on_saved(change);
     else
@@ -83,13 +71,14 @@ bool role_change_is_pending(const struct role_change *change, uint64_t now_ms)
     return true;
 }
 
-void role_change_begin(struct role_change *change, const struct role *role)
+void role_change_begin(struct role_change *change, const struct lifecycle_event *role)
 {
     if (!role_await_min_point(change->config))
         return;
     change->role = *role;
     change->is_running = true;
-    io_job_start(change->config->io, &change->job, IO_POOL_REMOTE, save_run, save_done);
+    change->update = (struct record_update){ .event = &change->role, .done = save_done };
+    node_record_update(change->config->node, &change->update);
 }
 
 void role_change_stop(struct role_change *change)

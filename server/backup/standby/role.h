@@ -1,15 +1,15 @@
 /* role.h: what the roles in role_manager.h share: their configuration, and role changes, which
- * replace the `role` file (storage/disk/role.h) and restart the process.
+ * commit a transition (server/lifecycle/rule.h) and restart the process.
  *
  * Owner:    each role has a role_change in place, and borrows the manager's role_config.
  * Lifetime: role_change_stop before the node closes; it may be freed once is_running is false.
- * Thread:   the loop's. The file is written in a job.
+ * Thread:   the loop's. The record is written in a job.
  * Errors:   a failed write is logged, and may be retried after ROLE_RETRY_MS. */
 #ifndef SERVER_BACKUP_STANDBY_ROLE_H
 #define SERVER_BACKUP_STANDBY_ROLE_H
 
 #include "server/backup/archiver/repository_job.h"
-#include "storage/disk/role.h"
+#include "server/node/replica/transition.h"
 
 enum { ROLE_POLL_MS = 200, ROLE_RETRY_MS = 2000 };
 
@@ -18,15 +18,11 @@ typedef bool promotion_request_fn(const char *url, struct wire_filter *filter,
                                   const struct peer_join_query *query, uint32_t timeout_ms,
                                   struct peer_join_response *ret_response, struct error *error);
 
-/* Builds a new copy of the cluster next to the data directory, in the background. Call it
- * repeatedly. Returns true once a verified copy that is later than `own` is ready; a restart with
- * EXIT_CODE_DIVERGED swaps it in. `last` is the end of the log that it replaces. */
+/* Builds a new copy of the cluster as member.next, in the background. Call it repeatedly. Returns
+ * true once a verified copy that is later than `own` is ready. `last` is the end of the log that it
+ * replaces, and *ret_is_archived says whether the archive has all of that log. */
 typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct lineage_pos *own,
-                             struct raft_pos last);
-
-/* Closes the daemon, sets the standby's data aside, and opens a blank member with this identity. */
-typedef void standby_rejoin_fn(void *owner, uint64_t cluster_id, uint64_t member_id,
-                               uint64_t history);
+                             struct raft_pos last, bool *ret_is_archived);
 
 /* All pointers are borrowed. */
 struct role_config {
@@ -44,8 +40,7 @@ struct role_config {
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     repository_open_fn *open;
     void (*restart)(void *owner, enum exit_code code, const char *text);
-    standby_copy_fn *copy;     /* NULL: the owner builds the copy after the restart */
-    standby_rejoin_fn *rejoin; /* NULL: the standby never rejoins (rejoin.h) */
+    standby_copy_fn *copy;
     void *owner;
 };
 
@@ -61,20 +56,20 @@ struct role_change {
     void (*on_failure)(struct role_change *change, const char *why); /* optional */
     void (*on_saved)(struct role_change *change); /* optional; replaces the restart */
     /* The rest is initially zero. */
-    struct role role; /* being saved; ROLE_MEMBER: no change has started */
+    struct lifecycle_event role; /* being saved; EVENT_NONE: no change has started */
     bool is_running;
     bool is_stopped;
-    int err;
     int logged_err;
     uint64_t not_before_ms;
-    struct io_job job;
+    struct record_update update;
 };
 
-/* Whether the file is being written, or a retry is not due yet. The role does nothing meanwhile. */
+/* Whether the record is being written, or a retry is not due yet. The role does nothing meanwhile.
+ */
 bool role_change_is_pending(const struct role_change *change, uint64_t now_ms);
 
 /* Saves the role and restarts. Call again in later turns: it may have to wait, or fail. */
-void role_change_begin(struct role_change *change, const struct role *role);
+void role_change_begin(struct role_change *change, const struct lifecycle_event *role);
 
 /* Restarts in the saved role. For the owner of on_saved. */
 void role_change_restart(struct role_change *change);

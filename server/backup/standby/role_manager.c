@@ -64,7 +64,7 @@ static void on_cluster_formed(struct role_manager *d, uint64_t now_ms)
 /* With --standby-of, only a former standby is opened as an added member. */
 static void join_begin(struct role_manager *d)
 {
-    if (!d->config.url || !d->config.rejoin) {
+    if (!d->config.url) {
         become_member(d, DEMOTION_WATCHING);
         return;
     }
@@ -73,7 +73,7 @@ static void join_begin(struct role_manager *d)
 }
 
 struct role_manager *role_manager_open(const struct role_config *config, enum start_kind start,
-                                       const struct role *role)
+                                       const struct promotion_plan *plan)
 {
     struct role_manager *d = calloc(1, sizeof *d);
     if (!d)
@@ -87,7 +87,7 @@ struct role_manager *role_manager_open(const struct role_config *config, enum st
         break;
     case START_PROMOTED:
         d->role = MANAGER_INITIAL_MEMBER;
-        initial_member_init(&d->initial_member, &d->config, role);
+        initial_member_init(&d->initial_member, &d->config, plan);
         break;
     case START_FORK:
         d->role = MANAGER_FORK;
@@ -121,7 +121,7 @@ const char *role_manager_why_member(const struct role_manager *d)
 static void role_manager_turn_end(void *self)
 {
     struct role_manager *d = self;
-    if (d->is_stopped)
+    if (d->is_stopped || node_is_leaving(d->config.node))
         return;
     uint64_t now_ms = io_now_ms(d->config.io);
     if (d->role == MANAGER_REJOINING && rejoin_wait_turn_end(&d->rejoining, &d->config, now_ms))

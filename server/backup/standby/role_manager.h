@@ -20,10 +20,10 @@
 struct role_manager;
 struct standby;
 
-/* `start` is how the node started, and `role` is what its data directory recorded at that time.
- * Both `config` and `role` are copied. Blocks. Returns NULL if out of memory. */
+/* `start` is how the node started, and `plan` is what its data directory recorded at that time.
+ * Both `config` and `plan` are copied. Blocks. Returns NULL if out of memory. */
 struct role_manager *role_manager_open(const struct role_config *config, enum start_kind start,
-                                       const struct role *role);
+                                       const struct promotion_plan *plan);
 
 /* Returns NULL unless the node is a standby. The result lives as long as the manager. */
 struct standby *role_manager_standby(struct role_manager *d);

@@ -51,7 +51,7 @@ static bool has_passed(const struct standby *s, uint64_t first_term)
 static void peer_promotion_adopt(struct standby *s)
 {
     const struct node_promotion_request *request = node_promotion_request(s->config->node);
-    if (request->first_term == 0 || s->next_role.first_term != 0 ||
+    if (request->first_term == 0 || s->next_role.promotion.first_term != 0 ||
         has_passed(s, request->first_term))
         return;
     LOG_INFOF("joining the cluster that another promoted standby is forming",
@@ -60,10 +60,10 @@ static void peer_promotion_adopt(struct standby *s)
         standby_promote(s, &(struct standby_promotion){ .instead_of = "" });
     s->promotion.state = PROMOTION_BY_PEER;
     s->promotion.fence = (struct raft_pos){ 0 };
-    s->next_role = (struct role){ .kind = ROLE_INITIAL_MEMBER,
-                                  .first_term = request->first_term,
-                                  .bumps = request->bumps,
-                                  .point = request->point };
+    s->next_role = (struct lifecycle_event){ .kind = EVENT_PROMOTED,
+                                             .promotion.first_term = request->first_term,
+                                             .promotion.bumps = request->bumps,
+                                             .promotion.point = request->point };
     s->progress_ms = s->responded_ms = io_now_ms(s->config->io);
     if (s->promotion.archive_timeout_ms > BY_PEER_TIMEOUT_MS)
         s->promotion.archive_timeout_ms = BY_PEER_TIMEOUT_MS;
@@ -75,7 +75,7 @@ static void point_hash_keep(struct standby *s)
 {
     struct node_digest digest;
     if (s->promotion.state == PROMOTION_BY_PEER &&
-        node_digest_at(s->config->node, s->next_role.point.pos.index, &digest))
+        node_digest_at(s->config->node, s->next_role.promotion.point.pos.index, &digest))
         s->promotion.hash_at_point = digest.state_hash;
 }
 
@@ -83,8 +83,8 @@ static void point_hash_keep(struct standby *s)
  * authorised until the new role is being saved. */
 static bool is_revocable(const struct standby *s)
 {
-    return s->next_role.kind == ROLE_INITIAL_MEMBER && s->promotion.state != PROMOTION_BY_PEER &&
-           s->change.role.kind != ROLE_INITIAL_MEMBER;
+    return s->next_role.kind == EVENT_PROMOTED && s->promotion.state != PROMOTION_BY_PEER &&
+           s->change.role.kind != EVENT_PROMOTED;
 }
 
 /* A member may know that the caller has been revoked. */
@@ -110,8 +110,8 @@ static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 static uint64_t late_join_find(const struct standby *s)
 {
     const struct membership *m = node_membership(s->config->node);
-    if (s->empty_polls == 0 || s->next_role.first_term != 0 || s->cursor.fork_index == 0 ||
-        m->config_index <= s->cursor.fork_index)
+    if (s->empty_polls == 0 || s->next_role.promotion.first_term != 0 ||
+        s->cursor.fork_index == 0 || m->config_index <= s->cursor.fork_index)
         return 0;
     return late_join_member_id(s->config, m);
 }
@@ -124,7 +124,7 @@ static bool late_join_turn(struct standby *s, uint64_t now_ms)
         return false;
     if (id != s->late_join.confirmed_id)
         return late_join_confirm_begin(&s->late_join, id, now_ms);
-    s->next_role = (struct role){ .kind = ROLE_JOINER, .member_id = id };
+    s->next_role = (struct lifecycle_event){ .kind = EVENT_INVITED, .assigned.member_id = id };
     role_change_begin(&s->change, &s->next_role);
     return true;
 }
@@ -138,7 +138,7 @@ void standby_refuse(struct standby *s, const char *why)
     s->promotion.state = PROMOTION_NONE;
     s->promotion.fence = (struct raft_pos){ 0 };
     s->promotion.lease_end_ms = 0;
-    s->next_role = (struct role){ .kind = ROLE_MEMBER };
+    s->next_role = (struct lifecycle_event){ .kind = EVENT_NONE };
 }
 
 /* The rest of the archive may have enabled authentication, or revoked the caller's root role. */
@@ -157,8 +157,8 @@ static bool promotion_is_authorised(struct standby *s)
  * Once the standby's record is stored, the old cluster can no longer lift it. */
 static void switchover_check(struct standby *s)
 {
-    if (s->promotion.fence.index == 0 || s->next_role.first_term != 0 || standby_awaits_fence(s) ||
-        standby_has_fence(s, s->promotion.fence))
+    if (s->promotion.fence.index == 0 || s->next_role.promotion.first_term != 0 ||
+        standby_awaits_fence(s) || standby_has_fence(s, s->promotion.fence))
         return;
     standby_refuse(s, "the fence of this switchover no longer holds: the old cluster accepts "
                       "writes again, or has been superseded");
@@ -178,25 +178,26 @@ static uint64_t first_term_choose(const struct standby *s, uint64_t last_term)
  * the last restart. */
 static void initial_member_role_begin(struct standby *s)
 {
-    struct role *next = &s->next_role;
+    struct lifecycle_event *next = &s->next_role;
     struct promotion_point own;
     if (!node_follow_commit_all(s->config->node) || !role_await_min_point(s->config))
         return;
-    if (s->promotion.state == PROMOTION_BY_PEER && has_passed(s, next->first_term)) {
+    if (s->promotion.state == PROMOTION_BY_PEER && has_passed(s, next->promotion.first_term)) {
         standby_refuse(s, "another cluster has superseded the standby that was promoted");
         return;
     }
     promotion_point_make(s->config->node, &own);
-    const char *why = s->promotion.state == PROMOTION_BY_PEER
-                          ? promotion_compare(&next->point, &own, s->promotion.hash_at_point)
-                          : NULL;
-    next->discards = why != NULL;
+    const char *why =
+        s->promotion.state == PROMOTION_BY_PEER
+            ? promotion_compare(&next->promotion.point, &own, s->promotion.hash_at_point)
+            : NULL;
+    next->promotion.discards = why != NULL;
     if (why)
         LOG_WARNF("this standby sets its data aside to join the new cluster", log_text("why", why));
     if (s->promotion.state != PROMOTION_BY_PEER)
-        next->point = own;
-    if (next->first_term == 0)
-        next->first_term = first_term_choose(s, own.pos.term);
+        next->promotion.point = own;
+    if (next->promotion.first_term == 0)
+        next->promotion.first_term = first_term_choose(s, own.pos.term);
     role_change_begin(&s->change, &s->next_role);
 }
 
@@ -208,11 +209,11 @@ static bool archive_has_timed_out(const struct standby *s, uint64_t now_ms)
 
 static void role_advance(struct standby *s, uint64_t now_ms)
 {
-    struct role *next = &s->next_role;
+    struct lifecycle_event *next = &s->next_role;
     bool timed_out = archive_has_timed_out(s, now_ms);
     if (is_revocable(s) && !promotion_is_authorised(s))
         return;
-    if (next->kind == ROLE_INITIAL_MEMBER && next->first_term == 0 && !timed_out) {
+    if (next->kind == EVENT_PROMOTED && next->promotion.first_term == 0 && !timed_out) {
         if (node_follow_commit_all(s->config->node))
             succeed_begin(s);
         return;
@@ -221,7 +222,7 @@ static void role_advance(struct standby *s, uint64_t now_ms)
         s->job.not_before_ms = s->promotion.lease_end_ms;
         return;
     }
-    if (next->kind == ROLE_INITIAL_MEMBER)
+    if (next->kind == EVENT_PROMOTED)
         initial_member_role_begin(s);
     else
         role_change_begin(&s->change, &s->next_role);
@@ -304,7 +305,10 @@ void standby_turn_end(struct standby *s, uint64_t now_ms)
         break;
     case STANDBY_REPLACING:
         if (role_await_min_point(s->config))
-            s->config->restart(s->config->owner, EXIT_CODE_DIVERGED, s->replace_reason);
+            node_leave(s->config->node,
+                       &(struct lifecycle_event){ .kind = EVENT_COPIED,
+                                                  .is_archived = s->is_replaced_archived },
+                       EXIT_CODE_IO, s->replace_reason);
         break;
     case STANDBY_INCONSISTENT:
         break;
@@ -392,8 +396,8 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     error_clear(&s->promotion.refusal);
     snprintf(s->promotion.instead_of, sizeof s->promotion.instead_of, "%s", request->instead_of);
     s->promotion.archive_timeout_ms = request->without_archive ? 0 : UINT64_MAX;
-    s->next_role.kind = ROLE_INITIAL_MEMBER;
-    s->next_role.bumps = !request->keeps_revisions;
+    s->next_role.kind = EVENT_PROMOTED;
+    s->next_role.promotion.bumps = !request->keeps_revisions;
     /* Only an operator who accepts data loss waives the fence of a pending switchover. */
     if (request->fence.index > s->promotion.fence.index ||
         (request->fence.index == 0 && request->without_archive))

@@ -163,7 +163,7 @@ static bool record_run(struct repository_job *job)
 static void record_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
-    if (!standby_is_promoting(s) || s->next_role.first_term != 0)
+    if (!standby_is_promoting(s) || s->next_role.promotion.first_term != 0)
         return; /* the promotion has ended, or continued without this job */
     s->cannot_record = !ok;
     if (!ok) {
@@ -172,7 +172,7 @@ static void record_done(struct repository_job *job, bool ok)
     } else if (error_is_set(&s->verdict)) {
         standby_refuse(s, s->verdict.message);
     } else if (s->is_recorded) {
-        s->next_role.first_term = epoch_first_term(s->successor.record.epoch);
+        s->next_role.promotion.first_term = epoch_first_term(s->successor.record.epoch);
         if (s->view.fence_index == 0 && s->successor.wait_ms > 0) {
             LOG_INFOF("waiting for the lease of the old cluster to expire",
                       log_number("ms", s->successor.wait_ms));
@@ -200,7 +200,7 @@ void succeed_begin(struct standby *s)
     s->successor.known = s->own.timeline;
     record->epoch = attempted;
     record->reason = EPOCH_PROMOTION;
-    record->first_revision += s->next_role.bumps ? (int64_t)SUCCESSION_REVISION_BUMP : 0;
+    record->first_revision += s->next_role.promotion.bumps ? (int64_t)SUCCESSION_REVISION_BUMP : 0;
     s->is_recorded = false;
     error_clear(&s->verdict);
     repository_job_begin(&s->job, record_run, record_done);

@@ -45,6 +45,7 @@ struct witness {
     struct raft_witness_ask ask;
     bool is_granted;
     struct peer_history registration;
+    uint64_t restore_id; /* a restored cluster also registers under this; 0: none */
 };
 
 static struct witness *witness_of(struct repository_job *job)
@@ -371,6 +372,9 @@ static bool lookup_run(struct repository_job *job)
 {
     struct witness *w = witness_of(job);
     w->registration.id = 0;
+    if (w->restore_id != 0)
+        return witness_registration_get(job->repository, w->restore_id, &w->registration,
+                                        &job->error);
     for (const uint64_t *id = w->address_ids + 1; *id != 0 && w->registration.id == 0; id++)
         if (!witness_registration_get(job->repository, *id, &w->registration, &job->error))
             return false;
@@ -391,7 +395,9 @@ static bool register_run(struct repository_job *job)
 {
     struct witness *w = witness_of(job);
     return witness_registration_put(job->repository, w->address_ids[0], w->registration,
-                                    &job->error);
+                                    &job->error) &&
+           (w->restore_id == 0 ||
+            witness_registration_put(job->repository, w->restore_id, w->registration, &job->error));
 }
 
 static void register_done(struct repository_job *job, bool ok)
@@ -411,7 +417,8 @@ static void registration_if_due(struct witness *w, uint64_t now_ms)
         return;
     struct peer_history own = node_history(w->node);
     bool must_look = node_blank_awaits_witness(w->node);
-    bool is_stale = own.id != w->registered.id || own.timeline != w->registered.timeline;
+    bool is_stale = own.id != w->registered.id || own.timeline != w->registered.timeline ||
+                    w->restore_id != node_restore_id(w->node);
     if (!must_look && (own.id == 0 || node_status(w->node).raft.leader == 0))
         return;
     uint64_t due_ms =
@@ -422,6 +429,7 @@ static void registration_if_due(struct witness *w, uint64_t now_ms)
     }
     w->register_ms = now_ms + RETRY_MS;
     w->registration = own;
+    w->restore_id = node_restore_id(w->node);
     if (must_look)
         repository_job_begin(&w->job, lookup_run, lookup_done);
     else

@@ -136,7 +136,7 @@ static void links_add_all(struct node *node, const struct membership *m)
         const struct membership_member *member = &m->members[i];
         bool is_added =
             m != &node->config->in_force && membership_by_id(&node->config->in_force, member->id);
-        if (member->id != node->identity.member_id && !is_added)
+        if (member->id != node->record.member_id && !is_added)
             IGNORE(!link_add(node, member->id, member->peer.urls, member->peer.count),
                    "already logged; continue with the others");
     }
@@ -165,7 +165,7 @@ static void links_refresh(struct node *node)
     }
     links_add_all(node, &c->in_force);
     links_add_all(node, &c->before);
-    const struct membership_member *own = membership_by_id(&c->in_force, node->identity.member_id);
+    const struct membership_member *own = membership_by_id(&c->in_force, node->record.member_id);
     if (own && own->peer.count > 0)
         peer_net_set_own_urls(node->peers, own->peer.urls, own->peer.count);
 }

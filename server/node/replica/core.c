@@ -46,7 +46,7 @@ static struct raft_options raft_options_of(const struct node *node)
 {
     uint64_t uncommitted = node_uncommitted_bytes_max(node);
     return (struct raft_options){
-        .id = node->identity.member_id,
+        .id = node->record.member_id,
         .seed = node->io->ops->random(node->io),
         .election_timeout_ms = node->options.election_timeout_ms,
         .heartbeat_ms = node->options.heartbeat_ms,
@@ -83,7 +83,7 @@ void node_core_override_config(const struct node *node, struct raft_config *conf
     if (!node->new_cluster_due)
         return;
     *config = (struct raft_config){ .member_count = 1 };
-    config->members[0] = (struct raft_member){ node->identity.member_id, RAFT_VOTER };
+    config->members[0] = (struct raft_member){ node->record.member_id, RAFT_VOTER };
     if (node_promoted_group(node))
         *config = membership_to_raft_config(node_promoted_group(node));
 }

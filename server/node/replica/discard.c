@@ -61,7 +61,7 @@ bool node_discard_allow_repair(struct node *node, uint64_t member, bool is_halte
             return false;
     }
     bool has_witness = voters == 2 && node_witness_status(node).is_usable;
-    if (another_has_permit(node, member) || member == node->identity.member_id ||
+    if (another_has_permit(node, member) || member == node->record.member_id ||
         node_is_damaged(node) || node_trust(node) != NODE_TRUSTED ||
         !(is_halted || has_witness || raft_can_spare(node->raft, member)))
         return false;
@@ -99,7 +99,7 @@ void node_discard_store(struct node *node)
                                           .discarded = raft_vote_pos(node->raft) };
     enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &marker);
     if (err == REPAIR_MARKER_OK)
-        node_fail(node, EXIT_CODE_REPAIR, "a snapshot does not fit next to the stale store",
+        node_fail(node, EXIT_CODE_RESTART, "a snapshot does not fit next to the stale store",
                   "the leader allows deleting that store, which takes a restart");
     else
         node_fail(node, err == REPAIR_MARKER_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,

@@ -34,7 +34,7 @@ bool node_discard_would_help(const struct node *node);
 /* Whether the store has been deleted, and no snapshot has replaced it yet. */
 bool node_has_discarded(const struct node *node);
 
-/* Stops the node with EXIT_CODE_REPAIR, or with another code if the marker cannot be saved. */
+/* Stops the node with EXIT_CODE_RESTART, or with another code if the marker cannot be saved. */
 void node_discard_store(struct node *node);
 
 #endif

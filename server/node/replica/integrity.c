@@ -2,21 +2,15 @@
 
 #include <stdlib.h>
 
-#include "base/bytes.h"
 #include "base/log.h"
 #include "server/members/agreement.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
-#include "storage/disk/whole_file.h"
+#include "server/node/replica/transition.h"
 
 /* A member that does not apply its log must not hold up the archive, or a snapshot that the quorum
  * depends on. */
 enum { CONFIRM_TIMEOUTS = 2 }; /* in election timeouts */
-
-enum { DISPUTE_BYTES = 16 }; /* in the file: a member, and the index at which it differed */
-
-static const char file_name[] = "disputes";
-static const char temp_name[] = "disputes.new";
 
 struct node_integrity {
     struct node *node;
@@ -24,12 +18,9 @@ struct node_integrity {
     struct raft_state_hash expected; /* at an index that is not applied yet; index 0: none */
     uint64_t expected_member;
     uint64_t last_differing; /* the member of the last mismatch, while its link is up; 0: none */
-    /* The file's contents, which the job owns while it runs. */
-    struct io_job save;
+    struct record_update save;
     bool is_saving;
-    int save_err;
-    size_t file_bytes;
-    uint8_t file[RAFT_MEMBERS_MAX * DISPUTE_BYTES];
+    struct disputes saved;
 };
 
 static bool has_alarm(const struct node *node, uint64_t member)
@@ -146,7 +137,7 @@ static struct agreement evidence_of(const struct node *node, bool *ret_differs)
 
 enum node_trust node_trust(const struct node *node)
 {
-    uint64_t self = node->identity.member_id;
+    uint64_t self = node->record.member_id;
     if (node_has_corrupt_alarm(node))
         return NODE_SUSPECT;
     if (!node->has_differed)
@@ -177,7 +168,7 @@ bool node_must_hand_over(const struct node *node)
 static bool can_confirm(const struct node *node, const struct membership_member *member)
 {
     struct raft_member_progress progress;
-    if (member->id == node->identity.member_id || !(member->roles & RAFT_VOTER) ||
+    if (member->id == node->record.member_id || !(member->roles & RAFT_VOTER) ||
         !peer_net_is_up(node->peers, member->id))
         return false;
     if (!raft_member_progress(node->raft, member->id, &progress))
@@ -202,66 +193,57 @@ enum node_confirmation node_confirm(const struct node *node, uint64_t index, uin
     return NODE_CONFIRMED;
 }
 
-/* ---- the file ----
+/* ---- the node record ----
  *
  * A restart must not end a dispute. Otherwise:
  *   1. A and B differ, and both are stopped;
  *   2. A starts first, and sends its state to C, which needs a snapshot;
  *   3. A and C outvote B, which may have had the only good copy. */
 
-static void save_run(struct io_job *job)
+static void save_edit(struct record_update *update, struct node_record *next)
 {
-    struct node_integrity *t = LIST_ENTRY(job, struct node_integrity, save);
-    t->save_err = whole_file_replace(t->node->io, t->node->dir_fd, file_name, temp_name,
-                                     slice_of(t->file, t->file_bytes));
+    next->disputes = LIST_ENTRY(update, struct node_integrity, save)->saved;
 }
 
-static void save_done(struct io_job *job)
+static void save_done(struct record_update *update, int err)
 {
-    struct node_integrity *t = LIST_ENTRY(job, struct node_integrity, save);
-    t->is_saving = false;
-    work_end(&t->node->work, WORK_JOB);
-    if (t->save_err < 0)
-        LOG_WARNF("cannot write the file \"disputes\", so a restart will forget which members "
-                  "have another state",
-                  log_text("why", strerror(-t->save_err)));
+    LIST_ENTRY(update, struct node_integrity, save)->is_saving = false;
+    if (err != 0)
+        LOG_WARNF("cannot record which members have another state, so a restart will forget it",
+                  log_text("why", record_strerror(err)));
 }
 
 static void save_if_changed(struct node *node)
 {
     struct node_integrity *t = node->integrity;
-    uint8_t file[sizeof t->file];
-    size_t size = 0;
+    struct disputes now = { .count = 0 };
     for (uint32_t i = 0; i < t->agreement.count; i++) {
         if (!t->agreement.items[i].differs)
             continue;
-        put_le64(file + size, t->agreement.items[i].member);
-        put_le64(file + size + sizeof(uint64_t), t->agreement.items[i].index);
-        size += DISPUTE_BYTES;
+        now.members[now.count] = t->agreement.items[i].member;
+        now.indexes[now.count++] = t->agreement.items[i].index;
     }
-    if (t->is_saving || slice_equal(slice_of(file, size), slice_of(t->file, t->file_bytes)))
+    if (t->is_saving || memcmp(&now, &t->saved, sizeof now) == 0)
         return;
-    memcpy(t->file, file, size);
-    t->file_bytes = size;
+    t->saved = now;
     t->is_saving = true;
-    node_job_begin(node, &t->save, save_run, save_done);
+    t->save = (struct record_update){ .edit = save_edit, .done = save_done };
+    node_record_update(node, &t->save);
 }
 
 /* The records are void if the state has been set aside since, or belongs to another cluster now. */
-static enum exit_code file_load(struct node *node, struct error *error)
+static enum exit_code disputes_load(struct node *node, struct error *error)
 {
     (void)error;
     struct node_integrity *t = node->integrity;
-    int64_t size = whole_file_load(node->io, node->dir_fd, file_name, t->file, sizeof t->file);
-    t->file_bytes = size > 0 ? (size_t)size : 0;
-    node->has_differed = t->file_bytes > 0;
+    t->saved = node->record.disputes;
+    node->has_differed = t->saved.count > 0;
     if (store_published(node->store)->applied.index == 0 && node->repair.state != REPAIR_NONE)
         return EXIT_CODE_OK;
     if (node->new_cluster_due || node_is_read_only(node))
         return EXIT_CODE_OK;
-    for (size_t at = 0; at + DISPUTE_BYTES <= t->file_bytes; at += DISPUTE_BYTES)
-        agreement_record(&t->agreement, get_le64(t->file + at),
-                         get_le64(t->file + at + sizeof(uint64_t)), true);
+    for (size_t i = 0; i < t->saved.count; i++)
+        agreement_record(&t->agreement, t->saved.members[i], t->saved.indexes[i], true);
     return EXIT_CODE_OK;
 }
 
@@ -312,7 +294,7 @@ static void integrity_done(struct node *node)
 
 const struct node_module node_integrity_module = {
     .open = integrity_open,
-    .after_recovery = file_load,
+    .after_recovery = disputes_load,
     .on_snapshot_installed = integrity_on_snapshot_installed,
     .on_status = integrity_on_status,
     .on_link = integrity_on_link,

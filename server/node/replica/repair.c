@@ -28,7 +28,7 @@ static bool is_sole_voter(const struct node *node)
     const struct membership *m = node_config_current(node);
     uint32_t others = 0;
     for (uint32_t i = 0; i < m->member_count; i++)
-        others += m->members[i].id != node->identity.member_id &&
+        others += m->members[i].id != node->record.member_id &&
                   (m->members[i].roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING));
     return others == 0;
 }
@@ -60,7 +60,7 @@ static void mark_done(struct io_job *job)
     struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
     job_end(node);
     bool is_marked = node->repairing->err == REPAIR_MARKER_OK;
-    node->options.on_fatal(node->options.owner, is_marked ? EXIT_CODE_REPAIR : EXIT_CODE_CORRUPT,
+    node->options.on_fatal(node->options.owner, is_marked ? EXIT_CODE_RESTART : EXIT_CODE_CORRUPT,
                            node->repairing->text.message);
 }
 
@@ -250,7 +250,7 @@ static void repair_on_turn(struct node *node)
     if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) &&
         !node->new_cluster_due && !node_is_read_only(node) && !node->repairing->is_saving &&
         !node->has_failed && !node->is_draining &&
-        membership_by_id(&node->membership, node->identity.member_id))
+        membership_by_id(&node->membership, node->record.member_id))
         node_repair_on_caught_up(node); /* it has applied the new cluster's first configuration */
     if (!node->repairing->is_finished || !node_step(node, &repaired))
         return;

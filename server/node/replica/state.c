@@ -62,7 +62,7 @@ struct store_options node_store_options(const struct node *node)
         .map_bytes = node->options.map_bytes,
         .dirty_bytes_max = node->options.store_dirty_bytes_max,
         .readers_max = node->options.views_max + 16,
-        .cluster_id = node->identity.cluster_id,
+        .cluster_id = node->record.cluster_id,
         .keys = node_keys(node),
     };
 }

@@ -12,7 +12,6 @@
 #include "server/node/suspend.h"
 #include "server/node/witness.h"
 #include "storage/disk/cipher.h"
-#include "storage/disk/identity.h"
 #include "storage/disk/repair_marker.h"
 #include "storage/journal/journal.h"
 #include "storage/kv/kv.h"
@@ -52,9 +51,9 @@ struct node {
     int dir_fd;
     int lock_fd;
     char store_parent[NODE_PATH_BYTES_MAX]; /* holds the store and any incoming snapshot */
-    struct identity identity;
-    struct cipher_keys keys;     /* of the data directory; empty if unencrypted */
-    struct repair_marker repair; /* mirrors the file on disk */
+    struct node_record record;              /* as on disk (transition.h) */
+    struct cipher_keys keys;                /* of the data directory; empty if unencrypted */
+    struct repair_marker repair;            /* mirrors the file on disk */
 
     /* The first two are replaced when a snapshot is installed. */
     struct store *store;
@@ -79,6 +78,7 @@ struct node {
     /* NULL-terminated lists of the modules that have a per-turn hook. */
     const struct node_module *proposal_hooks[NODE_TURN_HOOKS_MAX];
     const struct node_module *turn_hooks[NODE_TURN_HOOKS_MAX];
+    struct node_transition *transition;
     struct node_core *core;
     struct node_propose *propose;
     struct node_persist *persist;
@@ -153,7 +153,7 @@ static inline const struct membership *node_promoted_group(const struct node *no
 /* --force-new-cluster takes a member back that the lost majority had removed. */
 static inline bool node_is_removed(const struct node *node)
 {
-    return membership_is_removed(&node->membership, node->identity.member_id) &&
+    return membership_is_removed(&node->membership, node->record.member_id) &&
            !(node->new_cluster_due && !node_promoted_group(node));
 }
 

@@ -422,7 +422,9 @@ void harness_open(void)
     /* Warnings quote untrusted input, so format them but discard the output. */
     log_setup(&(struct log_options){ .level_min = LOG_WARN });
     dir_create();
+    static const struct node_record empty;
     struct daemon_options options = { .io = io_create(),
+                                      .record = &empty,
                                       .flags = &harness.flags,
                                       .store_path = harness.rig.path,
                                       .encryption = &encryption,

@@ -13,9 +13,9 @@
 #include "server/daemon/staged_restore.h"
 #include "server/members/membership_change.h"
 #include "storage/kv/kv.h"
+#include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
-#include "tests/sim/standby_copy.h"
 
 enum { ARENA_BYTES = 1 << 20, MERGED_SEGMENTS = 4 };
 
@@ -29,6 +29,7 @@ struct source {
     struct world_host *member;   /* NULL: it makes no data directory */
     struct membership *archived; /* if not NULL, the restore is automatic, and sets it */
     struct recovery_target target;
+    uint64_t member_id; /* that it has given to the member */
     bool has_warned;
     struct oracle_state state;
 };
@@ -61,31 +62,14 @@ struct timeline_record archive_current(struct world *w)
 
 /* ---- copies ---- */
 
-static bool copy_store_make(void *owner, const char *dir, const struct cipher_keys *keys,
-                            struct data_origin *ret_origin)
-{
-    struct source *s = owner;
-    struct replay *replay = NULL;
-    bool ok = source_open(s);
-    if (ok) {
-        const struct base *base = &s->catalog.bases[s->catalog.base_count - 1];
-        const struct replay_options options = {
-            .loop = s->loop, .repository = s->repository, .dir = dir, .base = base, .keys = keys
-        };
-        *ret_origin =
-            (struct data_origin){ .cluster_id = base->timeline.cluster_id, .pos = base->pos };
-        ok = replay_open(&replay, &options, &s->error);
-    }
-    replay_close(replay);
-    source_close(s);
-    return ok;
-}
-
 bool archive_copy(struct world_host *h)
 {
-    struct source s = { .world = h->world };
+    char cluster[17];
+    snprintf(cluster, sizeof cluster, "%016" PRIx64, h->world->oracle.cluster_id);
+    h->host->flags.archive_cluster = cluster;
     h->is_unseen = false;
-    h->has_data = data_directory_create(h->host, copy_store_make, &s);
+    h->has_data = standby_copy_create(h->host);
+    h->host->flags.archive_cluster = "";
     return h->has_data;
 }
 
@@ -127,17 +111,17 @@ static void state_check(struct source *s, struct replay *replay)
 }
 
 /* Returns the ID of the host in `members`, or 0 if it is no voter. */
-static uint64_t members_keep(struct source *s, struct replay *replay, struct membership *members)
+static uint64_t members_keep(struct source *s, struct replay *replay, struct membership *members,
+                             struct membership *voters)
 {
     struct world_host *h = s->member;
     const struct membership_urls peer = { 1, { h->host->peer_urls[0] } };
     ASSERT(membership_copy(s->archived, replay_membership(replay)) == MEMBERSHIP_OK &&
            membership_restored(s->archived, members) == MEMBERSHIP_OK);
-    membership_done(&h->staged_voters);
     for (uint32_t i = 0; i < members->member_count; i++)
         ASSERT(members->members[i].roles != RAFT_VOTER ||
-               membership_put(&h->staged_voters, &members->members[i]) == MEMBERSHIP_OK);
-    const struct membership_member *own = membership_by_peer_urls(&h->staged_voters, &peer);
+               membership_put(voters, &members->members[i]) == MEMBERSHIP_OK);
+    const struct membership_member *own = membership_by_peer_urls(voters, &peer);
     return own ? own->id : 0;
 }
 
@@ -157,8 +141,11 @@ static bool cluster_create(struct source *s, struct replay *replay, const struct
     uint64_t bump;
     membership_init(&members);
     ret_origin->cluster_id = s->catalog.timeline.id.cluster_id;
-    ret_origin->member_id =
-        s->archived ? members_keep(s, replay, &members) : members_parse(s, &members);
+    ret_origin->member_id = s->archived ? members_keep(s, replay, &members, &ret_origin->voters)
+                                        : members_parse(s, &members);
+    ASSERT(s->archived || membership_copy(&ret_origin->voters, &members) == MEMBERSHIP_OK);
+    ret_origin->origin = s->archived ? ORIGIN_RESTORE_AUTOMATIC : ORIGIN_RESTORE;
+    s->member_id = ret_origin->member_id;
     bool ok = catalog_bump_find(&s->catalog, plan->base, SUCCESSION_REVISION_BUMP, &bump) &&
               replay_create_cluster(replay, &members, bump);
     ret_origin->pos = replay_state(replay)->applied;
@@ -208,7 +195,8 @@ bool archive_restore(struct world *w, uint32_t site, struct recovery_target targ
         world_wipe(h);
     WORLD_EACH_AT (h, w, site) {
         struct source s = { .world = w, .member = h, .target = target };
-        ok = ok && !w->sim->has_failed && data_directory_create(h->host, restore_store_make, &s);
+        ok = ok && !w->sim->has_failed &&
+             data_directory_build(h->host, false, restore_store_make, &s);
         h->has_data = ok;
     }
     WORLD_EACH_AT (h, w, site) {
@@ -231,69 +219,24 @@ uint32_t archive_drill(struct world *w)
 
 /* ---- automatic restores ---- */
 
-static const char *staging_dir(const struct sim_host *h, char path[SIM_PATH_BYTES])
+bool archive_stage(const struct options *flags,
+                   struct repository *const handles[WORKER_POOL_HANDLES_MAX], uint64_t cluster_id,
+                   const struct membership_urls *own_peer, struct membership *ret_archived,
+                   struct recovery_result *ret_result, struct error *error)
 {
-    int size = snprintf(path, SIM_PATH_BYTES, "%s/%s.staged", h->sim->options.scratch, h->name);
-    ASSERT(size > 0 && size < SIM_PATH_BYTES);
-    return path;
-}
-
-static void staged_discard(const char *member_dir)
-{
-    char dir[SIM_PATH_BYTES];
-    struct sim_proc *proc = sim_proc_enter(NULL);
-    (void)member_dir;
-    if (!proc->is_dead)
-        directory_remove(staging_dir(proc->host, dir));
-    sim_proc_enter(proc);
-}
-
-static bool staged_build(const struct options *flags,
-                         struct repository *const handles[WORKER_POOL_HANDLES_MAX],
-                         uint64_t cluster_id, const struct membership_urls *own_peer,
-                         struct membership *ret_archived, struct recovery_result *ret_result,
-                         struct error *error)
-{
-    char dir[SIM_PATH_BYTES];
     struct sim_proc *proc = sim_proc_current();
-    (void)handles, (void)cluster_id, (void)own_peer;
+    (void)flags, (void)handles, (void)cluster_id, (void)own_peer;
     if (proc->is_dead || proc->host->is_cut_off)
         return error_set(error, "the repository is unreachable");
-    struct world_host *h = proc->host->staging_owner;
+    struct world_host *h = proc->host->owner;
     struct source s = { .world = h->world,
                         .member = h,
                         .archived = ret_archived,
                         .target.kind = RECOVERY_TARGET_LATEST };
-    staged_discard(flags->member_dir);
-    sim_proc_enter(NULL); /* the restore runs its own event loop */
-    ASSERT(mkdir(staging_dir(h->host, dir), 0700) == 0);
-    bool ok = restore_store_make(&s, dir, NULL, &h->staged);
-    sim_proc_enter(proc);
-    *ret_result = (struct recovery_result){ .member_id = h->staged.member_id };
+    bool ok = data_directory_build(h->host, true, restore_store_make, &s);
+    *ret_result = (struct recovery_result){ .member_id = s.member_id };
     *error = s.error;
     return ok;
-}
-
-const struct staged_restore_ops archive_staging = { staged_build, staged_discard };
-
-static bool staged_move(void *owner, const char *dir, const struct cipher_keys *keys,
-                        struct data_origin *ret_origin)
-{
-    struct world_host *h = owner;
-    char staged[SIM_PATH_BYTES];
-    directory_remove(dir);
-    ASSERT(!keys && rename(staging_dir(h->host, staged), dir) == 0);
-    *ret_origin = h->staged;
-    ret_origin->voters = &h->staged_voters;
-    return true;
-}
-
-void archive_staged_install(struct world_host *h)
-{
-    h->host->must_install = false;
-    h->host->join = (struct daemon_join){ 0 };
-    h->has_data = data_directory_create(h->host, staged_move, h);
-    oracle_permit(&h->world->oracle, PERMIT_RECOVERY, h->host->index, 0);
 }
 
 /* ---- changes to the repository ---- */

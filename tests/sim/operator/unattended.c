@@ -1,4 +1,4 @@
-/* Clusters with --restore-if-empty that lose some or all of their disks, while nobody intervenes.
+/* Clusters with --if-empty=restore that lose some or all of their disks, while nobody intervenes.
  * The oracle rejects a restore that lacks archived writes or supersedes a live cluster. */
 #include "tests/sim/operator/world.h"
 #include "tests/sim/scenario.h"
@@ -335,7 +335,7 @@ static void test_survivor_impersonated(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_restores[] = {
-    { "all-disks-lost", "--restore-if-empty heals a cluster that has grown or replaced members",
+    { "all-disks-lost", "--if-empty=restore heals a cluster that has grown or replaced members",
       test_all_disks_lost, 4 },
     { "one-disk-survives", "it waits for a voter that may have data", test_one_disk_survives, 3 },
     { "survivor-impersonated", "no other node can confirm that the voter is blank",

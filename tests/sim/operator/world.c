@@ -1,10 +1,10 @@
 #include "tests/sim/operator/world.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "base/number.h"
 #include "server/backup/format/marker.h"
 #include "tests/sim/fake_repository.h"
@@ -63,6 +63,38 @@ bool world_is_standby(const struct world_host *h)
 
 /* ---- processes ---- */
 
+static const char *initial_urls(struct world *w)
+{
+    static char text[TEXT_BYTES];
+    struct buffer list = buffer_text(text, sizeof text);
+    for (uint32_t i = 0; i < w->shape.restoring_initial_count; i++)
+        buffer_add_format(&list, "%s%s", i > 0 ? "," : "", w->hosts[i].host->peer_urls[0]);
+    return text;
+}
+
+/* The data may only have been set aside, but no tool reads it again. */
+static void data_forget(struct world_host *h)
+{
+    oracle_on_wipe(&h->world->oracle, h->host->index);
+    if (h->is_being_promoted)
+        oracle_permit(&h->world->oracle, PERMIT_PROMOTION, h->host->index, 0);
+    h->has_data = false;
+    h->wiped_us = h->world->sim->now_us;
+    h->is_unseen = h->fault == WORLD_CUT_OFF;
+}
+
+static void on_replaced(void *owner)
+{
+    struct world_host *h = owner;
+    const struct node_record *r = h->host->record;
+    if (r->state == STATE_RESTORED)
+        oracle_permit(&h->world->oracle, PERMIT_RECOVERY, h->host->index, 0);
+    else
+        data_forget(h);
+    h->has_data = !record_is_blank(r);
+    h->is_unseen &= r->state != STATE_STANDBY;
+}
+
 static void flags_apply(struct world_host *h)
 {
     struct world *w = h->world;
@@ -79,11 +111,13 @@ static void flags_apply(struct world_host *h)
     snprintf(texts[n++], size, "--force-new-cluster=%s", h->flags.forces ? "true" : "false");
     snprintf(texts[n++], size, "--supersede-timeline=%" PRIu32, h->flags.supersedes);
     if (w->shape.restoring_initial_count != 0) {
-        snprintf(texts[n++], size, "--restore-if-empty");
-        snprintf(texts[n++], size, "--auto-join");
-        h->host->staging = &archive_staging;
-        h->host->staging_owner = h;
+        snprintf(texts[n++], size, "--if-empty=restore");
+        h->host->restore = archive_stage;
     }
+    if (!strstr(world_initial_cluster(w, h->site), as->name))
+        snprintf(texts[n++], size, "--join=%s", initial_urls(w));
+    h->host->on_replaced = on_replaced;
+    h->host->owner = h;
     if (h->flags.start_over.history != 0)
         snprintf(texts[n++], size, "%s",
                  start_over_format(h->flags.start_over.history, h->flags.start_over.timeline).text);
@@ -105,37 +139,16 @@ static void data_observe(struct world_host *h)
     h->has_data |= sim_host_inspect(h->host) && node_status(sim_host_node(h->host)).last_index > 0;
 }
 
-/* The data may only be set aside, but no tool reads it again. */
-static void data_discard(struct world_host *h)
-{
-    sim_host_wipe(h->host);
-    if (h->host->staging)
-        h->host->join = (struct daemon_join){ 0 };
-    h->host->must_install = false;
-    oracle_on_wipe(&h->world->oracle, h->host->index);
-    if (h->is_being_promoted)
-        oracle_permit(&h->world->oracle, PERMIT_PROMOTION, h->host->index, 0);
-    h->has_data = false;
-    h->wiped_us = h->world->sim->now_us;
-    h->is_unseen = h->fault == WORLD_CUT_OFF;
-}
-
-/* Does what holdfastd's main and its service manager do after an exit. */
+/* Does what a service manager does after an exit. */
 static void exit_handle(struct world_host *h)
 {
     struct sim_host *host = h->host;
     enum exit_code code = host->exit_code;
     host->exit_code = EXIT_CODE_OK;
-    if (host->must_install)
-        archive_staged_install(h);
-    if (code == EXIT_CODE_OK || code == EXIT_CODE_REPAIR)
+    if (code == EXIT_CODE_OK || code == EXIT_CODE_RESTART)
         return;
     tally_add(&h->world->tally, "holdfastd: exit code %d", (int)code);
-    h->is_enabled =
-        code == EXIT_CODE_DIVERGED || fake_disk_path_size(host->disk, "data/yielded") >= 0;
-    h->is_enabled |= host->staging && (code == EXIT_CODE_BLANK_DISK || code == EXIT_CODE_REMOVED);
-    if (h->is_enabled)
-        data_discard(h);
+    h->is_enabled = false;
     if (code == EXIT_CODE_IO || code == EXIT_CODE_CORRUPT)
         sim_fail(host->sim, "%s has a healthy disk, but says: %s", host->name,
                  host->exit_text.message);
@@ -150,7 +163,7 @@ static void supervise(struct world_host *h)
     exit_handle(h);
     if (!h->is_enabled || h->fault == WORLD_PAUSED)
         return;
-    if (h->flags.follows && !h->has_data) {
+    if (standby_copy_is_due(h->host)) {
         if (sim->now_us < h->copy_us || h->fault == WORLD_CUT_OFF || h->fault == WORLD_HUNG)
             return;
         h->copy_us = sim->now_us + COPY_RETRY_US;
@@ -168,6 +181,7 @@ void world_advance(struct world *w, uint64_t for_ms)
         WORLD_EACH (h, w)
             supervise(h);
         writers_turn(w);
+        liveness_check(w);
         uint64_t step_us = w->sim->now_us + STEP_MS * 1000;
         if (w->sim->now_us < end_us)
             sim_run_until(w->sim, step_us < end_us ? step_us : end_us);
@@ -245,8 +259,11 @@ void world_start(struct world_host *h, struct world_flags flags)
 void world_wipe(struct world_host *h)
 {
     world_stop(h, false);
-    if (!h->world->sim->has_failed)
-        data_discard(h);
+    if (h->world->sim->has_failed)
+        return;
+    sim_host_wipe(h->host);
+    h->host->join = (struct assignment){ 0 };
+    data_forget(h);
 }
 
 /* Returns a bit mask of the hosts that were enabled. */
@@ -285,12 +302,8 @@ void world_disks_install(struct world *w, uint32_t site, struct disk_copy copies
 void world_force_again(struct world_host *h)
 {
     world_stop(h, false);
-    struct fake_disk *disk = h->host->disk;
-    if (h->world->sim->has_failed || fake_disk_path_size(disk, "data/forced") < 0)
-        return;
-    int fd = fake_disk_open_dir(disk, AT_FDCWD, "data", false);
-    ASSERT(fake_disk_remove(disk, fd, "forced") == 0);
-    fake_disk_close(disk, fd);
+    if (!h->world->sim->has_failed)
+        data_directory_rearm(h->host);
 }
 
 /* ---- faults ---- */
@@ -372,8 +385,7 @@ struct world *world_open(struct scenario_run *run, const struct world_shape *sha
                                       .host = &w->sim->hosts[h - w->hosts],
                                       .site = site };
     WORLD_EACH (h, w)
-        membership_init(&h->staged_voters);
-    w->oracle.has_lease = shape->has_lease;
+        w->oracle.has_lease = shape->has_lease;
     w->oracle.cluster_id = cluster_id_of(w);
     w->oracle.timeline_find = timeline_find;
     w->oracle.owner = w;
@@ -395,9 +407,9 @@ void world_close(struct world *w)
         while (h->write != 0 && !w->sim->has_failed)
             world_advance(w, STEP_MS);
     WORLD_EACH (h, w) {
-        if (h->host->staging)
+        h->host->on_replaced = NULL;
+        if (h->host->restore)
             sim_host_kill(h->host); /* its jobs point into the world */
-        membership_done(&h->staged_voters);
     }
     free(w);
 }

@@ -11,10 +11,10 @@
 #define TESTS_SIM_OPERATOR_WORLD_H
 
 #include "server/backup/restore/recovery_target.h"
+#include "tests/sim/directory.h"
 #include "tests/sim/disk_copy.h"
 #include "tests/sim/operator/oracle.h"
 #include "tests/sim/operator/tool.h"
-#include "tests/sim/standby_copy.h"
 #include "tests/sim/tally.h"
 
 enum { WORLD_SITES = 3, WORLD_PATIENCE_MS = 20000 };
@@ -26,7 +26,7 @@ struct world_shape {
     /* The last site has the flags of the first, and hence its cluster ID, like a test machine in
      * another network. Both have one host. */
     bool has_twin;
-    /* If not 0, all hosts have --restore-if-empty and --auto-join, and this many are initial
+    /* If not 0, all hosts have --if-empty=restore, and this many are initial
      * members. Only the first site has hosts. */
     uint32_t restoring_initial_count;
 };
@@ -64,12 +64,11 @@ struct world_host {
     bool is_unseen;        /* it has been cut off ever since it was wiped, and was not forced */
     uint64_t delayed_us;   /* until then, calls that began while it was slow may be under way */
     uint64_t wiped_us;
-    struct data_origin staged; /* what --restore-if-empty has prepared */
-    struct membership staged_voters;
     /* Its client. */
-    uint32_t write;    /* in flight; 0: none */
-    uint64_t write_us; /* when the next one is due */
-    uint32_t acked;    /* the last one that this process has acknowledged; 0: none */
+    uint32_t write;     /* in flight; 0: none */
+    uint64_t write_us;  /* when the next one is due */
+    uint64_t served_us; /* when one was last answered, or did not have to be */
+    uint32_t acked;     /* the last one that this process has acknowledged; 0: none */
 };
 
 struct world {
@@ -113,7 +112,7 @@ void world_wipe(struct world_host *h);                            /* stops it fi
 void world_disks_copy(struct world *w, uint32_t site, struct disk_copy ret_copies[SIM_NODES_MAX]);
 /* Stops a site of that size, and gives it the copies. Starts the hosts that were running. */
 void world_disks_install(struct world *w, uint32_t site, struct disk_copy copies[SIM_NODES_MAX]);
-/* Stops the host and deletes the file "forced", so that the flag applies again. */
+/* Stops the host so that --force-new-cluster applies again. */
 void world_force_again(struct world_host *h);
 void world_fault_set(struct world_host *h, enum world_fault fault);
 void world_heal(struct world *w); /* ends all faults and partitions */
@@ -136,9 +135,8 @@ bool archive_copy(struct world_host *h);
 /* Wipes the site and restores each of its hosts, without starting them. */
 bool archive_restore(struct world *w, uint32_t site, struct recovery_target target);
 
-/* For --restore-if-empty; sim_host.staging_owner is the world_host. */
-extern const struct staged_restore_ops archive_staging;
-void archive_staged_install(struct world_host *h);
+/* For --if-empty=restore; sim_host.owner is the world_host. */
+staged_restore_fn archive_stage;
 
 /* Restores the latest state to a scratch directory. Returns its last write, or 0. */
 uint32_t archive_drill(struct world *w);
@@ -168,5 +166,10 @@ struct tool_result command_lost(struct world *w);
 /* Ends all faults, and follows the tools' messages until one cluster serves and archives writes.
  * Then demotes all others, and accounts for every acknowledged write. */
 void recovery_finish(struct world *w);
+
+/* ---- liveness.c ---- */
+
+/* Fails the run if a healthy majority does not serve. Call at every step. */
+void liveness_check(struct world *w);
 
 #endif

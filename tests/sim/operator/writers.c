@@ -50,6 +50,7 @@ static void on_written(struct scenario_op *op)
     Etcdserverpb__TxnResponse *r =
         etcdserverpb__txn_response__unpack(NULL, op->call.response.size, op->call.response.data);
     ASSERT(r && r->header && r->n_responses > 0);
+    h->served_us = h->world->sim->now_us;
     if (r->succeeded) {
         ack_report(h, id, r->header);
     } else {

@@ -544,6 +544,7 @@ static void check_security(const struct check *c)
     bool lacks_auth = false;
     bool has_keys = false;
     const char *without_keys = NULL;
+    const char *unverified = NULL;
     for (const struct top_member *m = t->members; m < t->members + t->count; m++) {
         const Holdfastpb__SecurityStats *security = m->now ? m->now->security : NULL;
         is_withheld |= m->now && !security;
@@ -551,6 +552,8 @@ static void check_security(const struct check *c)
         has_keys |= security && m->now->backup && security->has_backup_keys;
         if (security && m->now->backup && !security->has_backup_keys && !without_keys)
             without_keys = m->name;
+        if (security && security->has_auth && security->accepts_any_peer)
+            unverified = m->name;
     }
     if (is_withheld)
         note(c, DOCTOR_UNKNOWN, "Run doctor as a user with the root role.",
@@ -559,6 +562,12 @@ static void check_security(const struct check *c)
         note(c, DOCTOR_WARNING,
              "Enable it, unless --client-cert-auth admits only trusted clients (docs/security.md).",
              "authentication is disabled: every client that can connect has full access");
+    if (unverified)
+        note(c, DOCTOR_FAILED,
+             "Use https peer URLs with --peer-trusted-ca-file (docs/security.md).",
+             "%s does not verify its peers: anyone who can reach its peer port can bypass "
+             "authentication",
+             unverified);
     if (without_keys && has_keys)
         note(c, DOCTOR_FAILED, "Set --backup-keys on all members (docs/backup.md).",
              "%s has no --backup-keys, but other members do", without_keys);

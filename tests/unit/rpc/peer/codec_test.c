@@ -680,7 +680,10 @@ Test(peer_codec, decoders_survive_corrupt_input)
                                     { 9, 2 },
                                     5,
                                     "http://h1:2380",
-                                    true };
+                                    true,
+                                    2,
+                                    { .generation = 1 },
+                                    NULL };
     decode_corrupted(peer_encode_join_query(&join), &prng);
     decode_corrupted(peer_encode_join_response(&(struct peer_join_response){
                          7, 8, "no", true, true, { 9, 2 }, true, true, 5, 1, { "http://a:1" } }),

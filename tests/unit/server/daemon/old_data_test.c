@@ -2,12 +2,14 @@
 
 #include <criterion/criterion.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "server/node/auth_state.h"
+#include "rpc/loop/plain_files.h"
+#include "server/lifecycle/record.h"
 
 static char dir[] = "/tmp/old-data-XXXXXX";
 
@@ -28,11 +30,11 @@ Test(old_data, counts_the_directories_that_were_set_aside)
     cr_assert_not_null(mkdtemp(dir));
     snprintf(data_dir, sizeof data_dir, "%s/data[1]", dir);
     file_write("data[1]", "identity");
-    file_write("data1.diverged-1", "identity");
+    file_write("data1.old-1", "identity");
     cr_assert_eq(old_data_bytes(data_dir), 0, "the directory belongs to another member");
-    file_write("data[1].diverged-1700000000", "identity");
+    file_write("data[1].old-1700000000", "identity");
     cr_assert_eq(old_data_bytes(data_dir), 4096);
-    file_write("data[1].removed-1700000001", "identity");
+    file_write("data[1].old-1700000001", "identity");
     cr_assert_eq(old_data_bytes(data_dir), 8192);
 }
 
@@ -46,27 +48,29 @@ static bool exists(const char *subdir)
 
 Test(old_data, keeps_unarchived_copies_and_the_newest_that_had_caught_up)
 {
-    char data_dir[128], inherited[128];
-    cr_assert_not_null(mkdtemp(dir));
-    snprintf(data_dir, sizeof data_dir, "%s/data", dir);
-    file_write("data.removed-1700000000", "identity");
-    file_write("data.diverged-1700000001", "caught-up");
-    file_write("data.diverged-1700000002", "caught-up");
-    file_write("data.diverged-1700000003", "caught-up");
-    file_write("data.diverged-1700000004", "caught-up");
-    snprintf(inherited, sizeof inherited, "%s/data.diverged-1700000004/caught-up", dir);
-    cr_assert_eq(truncate(inherited, CAUGHT_UP_INHERITED_BYTES), 0);
-    file_write("data.diverged-1700000005", "identity");
-    file_write("data.diverged-1700000005", OLD_DATA_ARCHIVED_FILE);
-    file_write("data.diverged-1700000001", OLD_DATA_ARCHIVED_FILE);
-    file_write("data.diverged-1700000002", OLD_DATA_ARCHIVED_FILE);
-    file_write("data.diverged-1700000003", OLD_DATA_ARCHIVED_FILE);
-    file_write("data.diverged-1700000004", OLD_DATA_ARCHIVED_FILE);
-    file_write("data.diverged-1700000000", "identity");
-    old_data_prune(data_dir);
-    cr_assert(exists("data.diverged-1700000000"), "it may have the only copy of some writes");
-    cr_assert(!exists("data.diverged-1700000001") && !exists("data.diverged-1700000004"));
-    cr_assert(!exists("data.diverged-1700000005"));
-    cr_assert(exists("data.diverged-1700000002") && exists("data.diverged-1700000003"));
-    cr_assert(exists("data.removed-1700000000"));
+    static const struct {
+        const char *name;
+        enum node_caught_up caught_up;
+        bool is_archived, is_kept;
+    } copies[] = {
+        { "data.old-1700000000", CAUGHT_UP_NEVER, false, true },
+        { "data.old-1700000001", CAUGHT_UP_AS_STANDBY, true, false },
+        { "data.old-1700000002", CAUGHT_UP_AS_MEMBER, true, true },
+        { "data.old-1700000003", CAUGHT_UP_AS_STANDBY, true, true },
+        { "data.old-1700000004", CAUGHT_UP_INHERITED, true, false },
+        { "data.old-1700000005", CAUGHT_UP_NEVER, true, false },
+    };
+    static struct node_record r;
+    cr_assert(mkdtemp(dir) && chdir(dir) == 0);
+    file_write("data.old-1700000006", "identity");
+    for (size_t i = 0; i < sizeof copies / sizeof copies[0]; i++) {
+        file_write(copies[i].name, "reserve");
+        r.caught_up = copies[i].caught_up;
+        r.is_archived = copies[i].is_archived;
+        cr_assert_eq(record_save_in(plain_files_io(), AT_FDCWD, copies[i].name, &r), 0);
+    }
+    old_data_prune(plain_files_io(), "data");
+    for (size_t i = 0; i < sizeof copies / sizeof copies[0]; i++)
+        cr_assert_eq(exists(copies[i].name), copies[i].is_kept, "%s", copies[i].name);
+    cr_assert(exists("data.old-1700000006"), "its record is damaged");
 }

@@ -88,10 +88,11 @@ Test(options, odd_values_that_etcd_accepts)
     cr_assert_str_eq(o.advertise_client_urls.texts[0], "http://a:1");
 }
 
-Test(options, time_sets_the_recovery_target_of_a_fork)
+Test(options, stop_at_sets_the_recovery_target_of_a_fork)
 {
-    cr_assert(parse("--fork-of=file:///b", "--time=10m ago"), "%s", error.message);
-    cr_assert_str_eq(o.fork_at, "10m ago");
+    cr_assert(parse("--standby-of=file:///b", "--stop-at=10m ago"), "%s", error.message);
+    cr_assert_str_eq(o.stop_at, "10m ago");
+    cr_assert_str_eq(o.fork_of, "file:///b");
 }
 
 Test(options, accepts_every_flag_syntax)

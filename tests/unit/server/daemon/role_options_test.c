@@ -7,31 +7,34 @@ static const struct membership group;
 Test(role_options, the_role_and_the_flags_select_the_start_mode)
 {
     static const struct {
-        enum role_kind role;
+        enum node_state state;
         const char *standby_of, *fork_of;
-        bool force, joins;
+        bool force;
         enum start_kind kind;
         bool forces, has_group;
     } rows[] = {
-        { ROLE_MEMBER, "", "", false, false, START_MEMBER, false, false },
-        { ROLE_MEMBER, "", "", true, false, START_MEMBER, true, false },
-        { ROLE_MEMBER, "", "", false, true, START_JOIN, false, false },
-        { ROLE_MEMBER, "file:///a", "", false, false, START_MEMBER, false, false },
-        { ROLE_STANDBY, "file:///a", "", false, false, START_STANDBY, false, false },
-        { ROLE_STANDBY, "", "file:///a", false, false, START_FORK, false, false },
-        { ROLE_STANDBY, "", "", true, false, START_MEMBER, true, false },
-        { ROLE_INITIAL_MEMBER, "file:///a", "", false, false, START_PROMOTED, true, true },
-        { ROLE_INITIAL_MEMBER, "", "", true, false, START_PROMOTED, true, false },
-        { ROLE_JOINER, "file:///a", "", false, false, START_LATE_JOIN, false, false },
-        { ROLE_JOINER, "", "", true, false, START_LATE_JOIN, true, false },
+        { STATE_MEMBER, "", "", false, START_MEMBER, false, false },
+        { STATE_MEMBER, "", "", true, START_MEMBER, true, false },
+        { STATE_ADMITTED, "", "", false, START_JOIN, false, false },
+        { STATE_MEMBER, "file:///a", "", false, START_MEMBER, false, false },
+        { STATE_STANDBY, "file:///a", "", false, START_STANDBY, false, false },
+        { STATE_STANDBY, "", "file:///a", false, START_FORK, false, false },
+        { STATE_STANDBY, "", "", true, START_MEMBER, true, false },
+        { STATE_PROMOTED, "file:///a", "", false, START_PROMOTED, true, true },
+        { STATE_PROMOTED, "", "", true, START_PROMOTED, true, false },
+        { STATE_REJOINING, "file:///a", "", false, START_LATE_JOIN, false, false },
+        { STATE_REJOINING, "", "", true, START_LATE_JOIN, true, false },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        const struct role role = { .kind = rows[i].role };
+        const struct node_record record = { .state = rows[i].state,
+                                            .origin = rows[i].state == STATE_REJOINING
+                                                          ? ORIGIN_LATE_STANDBY
+                                                          : ORIGIN_JOIN };
         const struct options flags = { .standby_of = rows[i].standby_of,
                                        .fork_of = rows[i].fork_of,
                                        .backup_keys = "",
                                        .force_new_cluster = rows[i].force };
-        struct start_mode start = role_options_start_mode(&role, &flags, &group, rows[i].joins);
+        struct start_mode start = role_options_start_mode(&record, &flags, &group);
         cr_assert_eq(start.kind, rows[i].kind, "row %zu", i);
         cr_assert_eq(start_forces_new_cluster(&start), rows[i].forces, "row %zu", i);
         cr_assert_eq(start_promoted_group(&start), rows[i].has_group ? &group : NULL, "row %zu", i);
@@ -40,9 +43,9 @@ Test(role_options, the_role_and_the_flags_select_the_start_mode)
 
 Test(role_options, a_standby_with_backup_keys_requires_authentication)
 {
-    const struct role role = { .kind = ROLE_STANDBY };
+    const struct node_record record = { .state = STATE_STANDBY };
     struct options flags = { .standby_of = "file:///a", .fork_of = "", .backup_keys = "keys" };
-    cr_assert(role_options_start_mode(&role, &flags, &group, false).read_only.requires_auth);
+    cr_assert(role_options_start_mode(&record, &flags, &group).read_only.requires_auth);
     flags.standby_allow_no_auth = true;
-    cr_assert_not(role_options_start_mode(&role, &flags, &group, false).read_only.requires_auth);
+    cr_assert_not(role_options_start_mode(&record, &flags, &group).read_only.requires_auth);
 }

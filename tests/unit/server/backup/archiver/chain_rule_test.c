@@ -75,7 +75,9 @@ Test(chain_rule, another_history_fences_a_serving_cluster_only_as_its_successor)
     struct timeline_record other = record(OTHER_HISTORY, OWN, 6);
     struct chain_view fresh = { .own.lineage = { HISTORY, 0, 0, 1 }, .decides = true };
     cr_assert_eq(judge(fresh, other), CHAIN_SUPERSEDED, "it has not served yet");
-    cr_assert_eq(judge(forked(EPOCH_FORCE), other), CHAIN_SUPERSEDED);
+    struct chain_view forced = forked(EPOCH_FORCE);
+    forced.has_writes = true; /* while it could not reach the repository */
+    cr_assert_eq(judge(forced, other), CHAIN_SUPERSEDED);
     fresh.has_writes = true;
     cr_assert_eq(judge(fresh, other), CHAIN_UNRELATED);
     fresh.supersedes = 6;

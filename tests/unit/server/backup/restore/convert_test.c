@@ -10,7 +10,7 @@
 
 #include "base/bytes.h"
 #include "rpc/loop/loop.h"
-#include "storage/disk/identity.h"
+#include "server/lifecycle/record.h"
 #include "storage/journal/journal.h"
 #include "storage/snapshot/bolt_write.h"
 #include "tests/support/wal_maker.h"
@@ -68,11 +68,12 @@ static void entry_add(uint64_t term, uint64_t index, enum etcd_entry_type type, 
 
 static void journal_load(void)
 {
-    static struct identity identity;
+    static struct node_record identity;
     struct io *io = loop_io(options.directory.loop);
     int fd = open("converted", O_RDONLY | O_DIRECTORY);
-    cr_assert_eq(identity_load(io, fd, &identity), IDENTITY_OK);
-    cr_assert(identity.was_converted && identity.formed && identity.member_id == 1);
+    cr_assert_eq(record_load(io, fd, &identity), 0);
+    cr_assert(identity.origin == ORIGIN_ETCD && identity.state == STATE_MEMBER &&
+              identity.member_id == 1);
     const struct journal_options peek = {
         .io = io,
         .dir_fd = fd,

@@ -1,0 +1,106 @@
+/* Members that return at another address, and copies of them (server/cluster/move.h). */
+
+#include "server/node/replica/state.h"
+#include "tests/sim/disk_copy.h"
+#include "tests/sim/scenario.h"
+
+enum {
+    MEMBERS = HEALING_INITIAL_MEMBERS,
+    ORIGINAL = 0,
+    COPY = MEMBERS,
+    STEP_MS = 100,
+    LONG_MS = 30000
+};
+
+/* Leaves the original stopped, and gives a copy of its disk to another host. Their numbers make
+ * both disks encrypted, or neither. */
+static void copy_make(struct scenario_run *s)
+{
+    struct sim_host *original = scenario_host(s, ORIGINAL), *h = scenario_host(s, COPY);
+    for (uint32_t i = 0; i < MEMBERS; i++)
+        scenario_start_node(s, i);
+    for (uint32_t i = 0; i < MEMBERS; i++)
+        scenario_wait_serving(s, i);
+    scenario_put(s, scenario_leader(s), "key", "before");
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(original);
+    scenario_advance(s, 2 * SCENARIO_ELECTION_MS);
+    struct disk_copy copy = disk_copy_take(original);
+    disk_copy_install(&copy, h);
+    h->flags.name = original->flags.name;
+    h->is_used = true;
+}
+
+/* Returns the original's member, as the leader has applied it. */
+static struct membership_member member_of(struct scenario_run *s)
+{
+    const struct node *leader = sim_host_node(scenario_host(s, scenario_leader(s)));
+    if (scenario_has_failed(s))
+        return (struct membership_member){ .id = 0 };
+    return *membership_by_id(&leader->membership, scenario_host(s, ORIGINAL)->member_id);
+}
+
+static void wait_moved(struct scenario_run *s)
+{
+    for (uint32_t ms = 0; !scenario_has_failed(s); ms += STEP_MS) {
+        const struct membership_member member = member_of(s);
+        if (member.generation == 1 && member.roles == RAFT_VOTER)
+            break;
+        scenario_expect(s, ms < LONG_MS, "the member was not moved");
+        scenario_advance(s, STEP_MS);
+    }
+    scenario_wait_serving(s, COPY);
+}
+
+/* One of the three that take part loses power at some point of the move. */
+static void test_new_address(struct scenario_run *s)
+{
+    uint32_t victim = 1 + (uint32_t)prng_below(&s->rng, MEMBERS);
+    copy_make(s);
+    scenario_start_node(s, COPY);
+    scenario_advance(s, SCENARIO_ELECTION_MS + prng_below(&s->rng, 600));
+    sim_host_cut_power(scenario_host(s, victim));
+    sim_host_power_on(scenario_host(s, victim));
+    scenario_start_node(s, victim);
+    wait_moved(s);
+    sim_host_kill(scenario_host(s, 1));
+    scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
+    scenario_put(s, COPY, "key", "with its vote");
+}
+
+static void test_original_returns(struct scenario_run *s)
+{
+    copy_make(s);
+    scenario_start_node(s, COPY);
+    wait_moved(s);
+    scenario_start_node(s, ORIGINAL);
+    scenario_advance(s, STEP_MS);
+    for (uint32_t ms = 0; ms < LONG_MS && !scenario_has_failed(s); ms += STEP_MS) {
+        const struct node *node = sim_host_node(scenario_host(s, ORIGINAL));
+        for (uint32_t i = 1; i < MEMBERS; i++)
+            scenario_expect(s, !peer_net_is_up(node->peers, scenario_host(s, i)->member_id),
+                            "a member has accepted the original");
+        scenario_advance(s, STEP_MS);
+    }
+    scenario_put(s, COPY, "key", "after");
+}
+
+static void test_copy_beside_original(struct scenario_run *s)
+{
+    copy_make(s);
+    scenario_start_node(s, ORIGINAL);
+    scenario_wait_serving(s, ORIGINAL);
+    scenario_start_node(s, COPY);
+    scenario_advance(s, LONG_MS);
+    scenario_expect(s, member_of(s).generation == 0, "the copy has displaced a running member");
+    scenario_put(s, ORIGINAL, "key", "after");
+}
+
+const struct scenario scenarios_of_moves[] = {
+    { "new-address", "a member that returns at another URL regains its vote", test_new_address, 4 },
+    { "original-returns", "its directory at the old URL is then refused", test_original_returns,
+      4 },
+    { "copy-beside-original", "a running member is not moved", test_copy_beside_original, 4 },
+    { 0 },
+};
