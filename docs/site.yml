@@ -75,6 +75,7 @@ nav:
       - holdfast-check: reference/holdfast-check.md
       - Compatibility with etcd: docs/compatibility.md
       - Resource limits: docs/limits.md
+      - The lifecycle of a node: docs/lifecycle.md
       - Glossary: docs/glossary.md
       - Changelog: CHANGELOG.md
   - Explanation:

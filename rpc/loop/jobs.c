@@ -72,7 +72,9 @@ static void lower_priority(const struct loop_pool *pool)
     bool is_background = pool == &pools[IO_POOL_BACKGROUND] || pool == &pools[IO_POOL_REMOTE];
     int nice = is_background ? BACKGROUND_NICE : is_read ? READ_NICE : 0;
     if (nice > 0 && pool->jobs->yield)
-        IGNORE(setpriority(PRIO_PROCESS, (id_t)gettid(), nice), "the job runs either way");
+        IGNORE(setpriority(PRIO_PROCESS, (id_t)gettid(),
+                           getpriority(PRIO_PROCESS, (id_t)getpid()) + nice),
+               "the job runs either way");
 }
 
 static void *thread_main(void *arg)

@@ -350,6 +350,7 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     pb.first_term = query->first_term;
     pb.group_hash = query->group_hash;
     pb.is_manual = query->is_manual;
+    pb.has_moved = query->has_moved;
     pb.moving_id = query->moving_id;
     pb.moving_generation = query->moving_disk.generation;
     if (query->moving_id != 0)
@@ -364,7 +365,7 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     point.index = query->point.pos.index;
     for (size_t i = 0; i < query->point.hash_count; i++)
         put_le64(hashes + i * sizeof(uint64_t), query->point.hashes[i]);
-    pb.point = query->kind >= PEER_JOIN_PROMOTE ? &point : NULL;
+    pb.point = query->kind >= PEER_JOIN_PROMOTE || query->moving_id != 0 ? &point : NULL;
     pb.state_hashes = pb_of_slice(slice_of(hashes, query->point.hash_count * sizeof(uint64_t)));
     pb.n_peer_urls = query->peer_url_count;
     pb.peer_urls = urls;
@@ -388,6 +389,7 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
         .first_term = pb->first_term,
         .group_hash = pb->group_hash,
         .is_manual = pb->is_manual,
+        .has_moved = pb->has_moved,
         .moving_id = pb->moving_id,
         .moving_disk.generation = pb->moving_generation,
         .recipient_url = pb->recipient_url[0] != '\0' ? pb->recipient_url : NULL,
@@ -416,6 +418,7 @@ struct peer_out *peer_encode_join_response(const struct peer_join_response *resp
     pb.is_misdirected = response->is_misdirected;
     pb.is_held = response->is_held;
     pb.is_unformed = response->is_unformed;
+    pb.generation = response->generation;
     pb.removed_id = response->removed_id;
     pb.is_unstarted = response->is_unstarted;
     char *urls[RAFT_MEMBERS_MAX];
@@ -438,6 +441,7 @@ bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
                                                  .is_held = pb->is_held,
                                                  .is_unformed = pb->is_unformed,
                                                  .is_unstarted = pb->is_unstarted,
+                                                 .generation = pb->generation,
                                                  .removed_id = pb->removed_id };
     text_copy(ret_response->refusal, PEER_REFUSAL_BYTES_MAX, slice_of_text(pb->refusal));
     for (size_t i = 0; i < pb->n_member_urls && i < RAFT_MEMBERS_MAX; i++)

@@ -261,7 +261,8 @@ struct peer_join_query {
     bool is_manual; /* PEER_JOIN_ADD comes from --join, without --if-empty=join */
     /* With PEER_JOIN_EXISTING, the member that asks to be moved to these URLs; 0: none. */
     uint64_t moving_id;
-    struct peer_disk moving_disk;
+    struct peer_disk moving_disk; /* and `point` is the end of its log */
+    bool has_moved; /* its flags have changed; otherwise it only resumes or undoes a move */
     /* Not sent: the connection that it arrived on, for wire_certifies. May be NULL. */
     const struct wire_stream *stream;
 };
@@ -276,6 +277,7 @@ struct peer_join_response {
     /* The responder's disk is empty, or restored to the end of the archive and not yet in use. */
     bool is_unformed;
     bool is_unstarted;   /* no disk has been recorded for member_id */
+    uint32_t generation; /* for a moving member, which otherwise gets the leader in member_urls */
     uint64_t removed_id; /* the responder is blank because this member was removed; or 0 */
     /* If the sender was refused as unknown: a URL of each member, which may be an alias of its own.
      */

@@ -94,8 +94,8 @@ const char *wire_cert_name(const struct wire_stream *s);
 /* Returns whether the peer has proved that it is `host`, or true if no proof is required. */
 bool wire_proves_host(const struct wire_stream *s, const char *host);
 
-/* Returns whether the peer has a verified certificate, which names `host` unless that is NULL.
- * Unlike wire_proves_host, this is false wherever no proof is required. */
+/* Returns whether the peer has a certificate from the configured CA, which names `host` unless that
+ * is NULL. Unlike wire_proves_host, this is false wherever no proof is required. */
 bool wire_certifies(const struct wire_stream *s, const char *host);
 
 #endif

@@ -385,19 +385,25 @@ static const char *state_user(const void *state)
     return s->user[0] != '\0' ? s->user : NULL;
 }
 
+/* The system's CAs issue certificates to anyone. */
 static bool state_certifies(const void *state, const char *host)
 {
     const struct tls_state *s = state;
+    const char *ca_file = s->tls->settings.ca_file;
     X509 *cert = SSL_get0_peer_certificate(s->ssl);
-    return cert && SSL_get_verify_mode(s->ssl) != SSL_VERIFY_NONE &&
-           (!host || tls_cert_is_for_host(cert, host));
+    return cert && ca_file && ca_file[0] != '\0' &&
+           SSL_get_verify_mode(s->ssl) != SSL_VERIFY_NONE &&
+           (!host || tls_cert_is_for_host(cert, host) ||
+            (host[0] != '\0' && strcmp(s->user, host) == 0));
 }
 
 static bool state_proves_host(const void *state, const char *host)
 {
     const struct tls_state *s = state;
-    return s->tls->settings.any_host || SSL_get_verify_mode(s->ssl) == SSL_VERIFY_NONE ||
-           state_certifies(state, host);
+    if (s->tls->settings.any_host || SSL_get_verify_mode(s->ssl) == SSL_VERIFY_NONE)
+        return true;
+    X509 *cert = SSL_get0_peer_certificate(s->ssl);
+    return cert && tls_cert_is_for_host(cert, host);
 }
 
 static bool state_is_encrypted(const void *state)

@@ -272,9 +272,13 @@ static void handle_move(struct node *node, const struct peer_join_query *query,
     if (!member || !may_confirm_member(node))
         return;
     bool may_begin = is_entitled(node, query, member);
-    if (node_move_on_request(node, member, query, may_begin))
-        response->member_id = member->id;
-    else if (!may_begin && !has_url(member, query))
+    const struct membership_member *leader =
+        membership_by_id(&node->membership, node->status.leader);
+    if (leader && leader->id != node->record.member_id) /* it may have moved too */
+        snprintf(response->member_urls[response->member_url_count++],
+                 sizeof response->member_urls[0], "%s", leader->peer.urls[0]);
+    response->generation = node_move_on_request(node, member, query, may_begin);
+    if (!may_begin && !has_url(member, query))
         hold_for_root("update", member->name, query, response);
 }
 
@@ -402,7 +406,8 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     ret_response->is_unformed = node_is_empty(node) || node_is_unused_restore(node);
     ret_response->removed_id = node_blank_removed_id(node);
     const char *conflict = node_conflict_refusal(node, query->history);
-    if (query->kind == PEER_JOIN_POLL && node->record.has_seen_twin)
+    ret_response->is_held = query->kind == PEER_JOIN_POLL && node->record.has_seen_twin;
+    if (ret_response->is_held)
         conflict = "it has seen another installation use the archive, and never restores it";
     if (conflict) {
         refuse(ret_response, "%s", conflict);

@@ -134,7 +134,13 @@ static void run_effects(struct node *node, const struct bootstrap_effects *effec
     if (effects->fatal) {
         static const struct lifecycle_event refused = { .kind = EVENT_REFUSED };
         struct error why;
-        error_set(&why, "this member cannot participate in the cluster: %s", effects->fatal);
+        error_set(
+            &why, "this member cannot participate in the cluster: %s",
+            node->record.state != STATE_RESTORED
+                ? effects->fatal
+                : "a running member's cluster formed with another disk for it. To rejoin that "
+                  "cluster, start with an empty data directory; to replace it with this restore, "
+                  "stop its members first");
         node_leave(node, &refused, EXIT_CODE_FOREIGN_DATA, why.message);
         return;
     }

@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "base/checksum.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "server/cluster/change.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
@@ -20,7 +21,8 @@ struct node_move {
     bool is_saved;         /* the record has `location`, or is being written */
     uint64_t location;     /* according to the flags */
     struct record_update save;
-    uint64_t asks_ms;
+    uint64_t asks_ms;  /* UINT64_MAX: there is no reason to */
+    uint32_t adopting; /* the generation that is being saved; 0: none */
     struct record_update adoption;
 
     /* On the leader. */
@@ -93,30 +95,48 @@ static void save_done(struct record_update *update, int err)
 
 /* ---- the member that moves ---- */
 
+/* A member also asks if it is refused, or if others have a leader and it has none. A move may have
+ * been interrupted at any step, or may have gone to a mistyped URL. */
+static void ask_in(struct node *node, uint64_t ms)
+{
+    if (node->record.state == STATE_MEMBER && !node->options.has_default_peer_url)
+        node->move->asks_ms = min_u64(node->move->asks_ms, io_now_ms(node->io) + ms);
+}
+
 uint64_t node_move_asks_ms(const struct node *node)
 {
-    return node->move->objection && node->status.leader == 0 ? node->move->asks_ms : UINT64_MAX;
+    return node->move->adopting == 0 ? node->move->asks_ms : UINT64_MAX;
+}
+
+void node_move_describe(const struct node *node, struct peer_join_query *query)
+{
+    query->kind = PEER_JOIN_EXISTING;
+    query->moving_id = node->record.member_id;
+    query->moving_disk.generation = node->record.generation;
+    memcpy(query->moving_disk.incarnation, node->record.incarnation, INCARNATION_BYTES);
+    query->point.pos = raft_last_pos(node->raft);
+    query->has_moved = !node->move->is_saved;
 }
 
 static void adoption_edit(struct record_update *update, struct node_record *next)
 {
-    (void)update;
-    next->generation++;
+    next->generation = LIST_ENTRY(update, struct node_move, adoption)->adopting;
 }
 
 static void adoption_done(struct record_update *update, int err)
 {
+    LIST_ENTRY(update, struct node_move, adoption)->adopting = 0;
     if (err == 0)
         LOG_INFOF("the cluster has recorded this member's new peer URL");
-    else
-        LIST_ENTRY(update, struct node_move, adoption)->asks_ms = 0;
     save_done(update, err);
 }
 
-void node_move_on_granted(struct node *node)
+void node_move_on_granted(struct node *node, uint32_t generation)
 {
     struct node_move *m = node->move;
-    m->asks_ms = UINT64_MAX;
+    if (generation <= node->record.generation)
+        return;
+    m->adopting = generation;
     m->adoption = (struct record_update){ .edit = adoption_edit, .done = adoption_done };
     node_record_update(node, &m->adoption);
 }
@@ -134,26 +154,44 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
                   log_text("why", etcd_error_text(error)));
 }
 
-bool node_move_on_request(struct node *node, const struct membership_member *member,
-                          const struct peer_join_query *query, bool may_begin)
+/* A copy under another name, or one that lacks acknowledged entries, must not displace a member
+ * that is only restarting. */
+static bool may_take_over(const struct node *node, const struct membership_member *member,
+                          const struct peer_join_query *query)
+{
+    struct raft_member_progress progress;
+    return node_leads(node) && member->id != node->record.member_id &&
+           strcmp(member->name, query->name) == 0 &&
+           raft_member_progress(node->raft, member->id, &progress) &&
+           !peer_net_is_up(node->peers, member->id) && !progress.active &&
+           query->point.pos.index >= progress.match;
+}
+
+uint32_t node_move_on_request(struct node *node, const struct membership_member *member,
+                              const struct peer_join_query *query, bool is_entitled)
 {
     struct node_move *m = node->move;
     const struct peer_disk *disk = &query->moving_disk;
     const struct membership_urls peer = urls_of(query->peer_urls, query->peer_url_count);
-    struct raft_member_progress progress;
+    bool is_registered = membership_urls_overlap(&member->peer, &peer);
+    bool is_behind = disk->generation < member->generation;
+    bool is_under_way = member->roles == RAFT_LEARNER && member->generation > 0;
     if (memcmp(member->incarnation, disk->incarnation, sizeof disk->incarnation) != 0 ||
         membership_is_joint(&node->membership))
-        return false;
-    if (membership_urls_overlap(&member->peer, &peer))
-        return member->generation == disk->generation + 1;
-    if (!may_begin || m->is_changing || !node_leads(node) ||
-        member->generation != disk->generation || member->id == node->record.member_id ||
-        peer_net_is_up(node->peers, member->id) ||
-        !raft_member_progress(node->raft, member->id, &progress) || progress.active)
-        return false;
+        return 0;
+    if (is_registered && is_under_way)
+        return member->generation;
+    /* After a finished move, only `member update` lets an earlier generation return. */
+    bool is_new_move = member->roles == RAFT_VOTER && query->has_moved && !is_behind;
+    bool is_wanted = is_registered ? is_behind : is_entitled && (is_new_move || is_under_way);
+    if (!is_wanted || m->is_changing || !may_take_over(node, member, query))
+        return 0;
     m->is_changing = true;
     m->change = (struct member_change){
-        .type = MEMBER_MOVE, .id = member->id, .peer = peer, .generation = disk->generation
+        .type = MEMBER_MOVE,
+        .id = member->id,
+        .peer = peer,
+        .generation = (is_behind ? member->generation : disk->generation) + 1,
     };
     for (uint32_t i = 0; i < peer.count; i++) {
         snprintf(m->urls[i], sizeof m->urls[i], "%s", peer.urls[i]);
@@ -163,20 +201,17 @@ bool node_move_on_request(struct node *node, const struct membership_member *mem
                                                  .change_count = 1,
                                                  .done = on_changed };
     node_change_members(node, &m->request);
-    return false;
+    return 0;
 }
 
-/* Until a move is known to be committed, the directory at the old URL may still have to lead. The
- * one at the new URL, which is `peer`, waits for its generation either way. */
-static bool is_outdated(const struct node *node, uint64_t id, uint32_t generation,
-                        const struct membership_urls *peer)
+/* Until a move is known to be committed, the directory at the old URL may still have to lead. */
+static bool is_outdated(const struct node *node, uint64_t id, uint32_t generation)
 {
     const struct membership_member *applied = membership_by_id(&node->membership, id);
     const struct membership_member *newest = membership_by_id(node_config_current(node), id);
     if (!newest || generation >= newest->generation)
         return false;
-    return (newest->roles & RAFT_VOTER) || (applied && generation < applied->generation) ||
-           membership_urls_overlap(&newest->peer, peer);
+    return (newest->roles & RAFT_VOTER) || (applied && generation < applied->generation);
 }
 
 static const char outdated_text[] =
@@ -190,12 +225,19 @@ static void outdated_disconnect(struct node *node)
     for (uint32_t i = 0; node->peers && i < m->member_count; i++) {
         uint64_t id = m->members[i].id;
         const struct peer_disk *disk = peer_net_disk(node->peers, id);
-        if (disk && is_outdated(node, id, disk->generation, &(struct membership_urls){ 0 }))
+        if (disk && is_outdated(node, id, disk->generation))
             peer_net_disconnect(node->peers, id, outdated_text);
     }
 }
 
 /* ---- module hooks ---- */
+
+static void move_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
+{
+    (void)member;
+    if (why == PEER_REJECTION_DATA_DIR)
+        ask_in(node, 0);
+}
 
 static void move_on_status(struct node *node, const struct raft_status *before)
 {
@@ -270,9 +312,8 @@ static enum exit_code move_begin(struct node *node, struct error *error)
     m->location = location_of(o->name, &here);
     m->is_saved = node->record.location == m->location;
     m->objection = objection_of(node, &here, node->record.location != 0 && !m->is_saved);
-    m->asks_ms = m->is_saved || o->has_default_peer_url
-                     ? UINT64_MAX
-                     : io_now_ms(node->io) + o->election_timeout_ms;
+    if (m->objection)
+        ask_in(node, o->election_timeout_ms);
     if (m->objection)
         LOG_WARNF(
             "this member will not use a witness or a backup repository until another voter or "
@@ -287,12 +328,13 @@ static enum exit_code move_begin(struct node *node, struct error *error)
 static const char *move_check_hello(struct node *node, const struct peer_hello *hello,
                                     enum peer_rejection *ret_why)
 {
-    const struct membership_urls peer = urls_of(hello->peer_urls, hello->peer_url_count);
-    bool is_old = is_outdated(node, hello->member_id, hello->generation, &peer);
+    bool is_old = is_outdated(node, hello->member_id, hello->generation);
     node->move->is_reached = true;
+    if (hello->has_leader && node->status.leader == 0)
+        ask_in(node, node->options.election_timeout_ms);
     if (!hello->may_be_copy && !is_old)
         return NULL;
-    *ret_why = PEER_REJECTION_TEMPORARY;
+    *ret_why = is_old ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;
     if (is_old)
         return outdated_text;
     return "the member has moved, and has not been reached at the peer URL that the cluster has "
@@ -310,6 +352,10 @@ static bool is_confirmed_by_voter(const struct node *node)
 static void move_on_turn(struct node *node)
 {
     struct node_move *m = node->move;
+    uint64_t leader = node->status.leader;
+    if (m->asks_ms != UINT64_MAX &&
+        (leader == node->record.member_id || peer_net_is_up(node->peers, leader)))
+        m->asks_ms = UINT64_MAX;
     if (m->objection && is_confirmed_by_voter(node)) {
         m->objection = NULL;
         LOG_INFOF("another voter has confirmed this member's move");
@@ -327,6 +373,7 @@ static bool move_open(struct node *node)
     if (!node->move)
         return false;
     node->move->node = node;
+    node->move->asks_ms = UINT64_MAX;
     return true;
 }
 
@@ -339,6 +386,7 @@ const struct node_module node_move_module = {
     .open = move_open,
     .check_start = move_begin,
     .check_hello = move_check_hello,
+    .on_refused = move_on_refused,
     .on_status = move_on_status,
     .on_members = outdated_disconnect,
     .on_turn = move_on_turn,

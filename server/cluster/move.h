@@ -13,7 +13,8 @@
  * connections of the original. For a sole voter, a request to join counts as well, since a new
  * member dials no peers until it has received the log.
  *
- * A moved member that finds no leader asks to be recorded at its new URL (server/daemon/join.h):
+ * A voter that finds no leader after a move asks to be recorded at its new URL
+ * (server/daemon/join.h):
  *   1. If nothing answers at the old URL, the leader commits MEMBER_MOVE, which makes the member a
  *      learner, with the new URL and the next generation of its incarnation.
  *   2. Once that is applied, the node at the new URL may adopt that generation.
@@ -40,13 +41,16 @@ void node_move_on_join_request(struct node *node);
 /* Returns the time from which the daemon should ask for step 1, or UINT64_MAX. */
 uint64_t node_move_asks_ms(const struct node *node);
 
-/* Handles that request. Returns whether the sender may take step 2. Otherwise begins step 1 if
- * `may_begin` is set and this node is able to. */
-bool node_move_on_request(struct node *node, const struct membership_member *member,
-                          const struct peer_join_query *query, bool may_begin);
+/* Fills in the fields of that request that describe the member. */
+void node_move_describe(const struct node *node, struct peer_join_query *query);
+
+/* Handles that request, and returns the generation that the sender may adopt, or 0. A new URL is
+ * recorded only if the sender `is_entitled`. */
+uint32_t node_move_on_request(struct node *node, const struct membership_member *member,
+                              const struct peer_join_query *query, bool is_entitled);
 
 /* Takes step 2. */
-void node_move_on_granted(struct node *node);
+void node_move_on_granted(struct node *node, uint32_t generation);
 
 extern const struct node_module node_move_module;
 

@@ -47,7 +47,8 @@ static const struct membership_member *first_candidate(const struct node *node, 
         if (is_candidate(member) &&
             (!must_be_ready ||
              (member->has_incarnation && raft_member_progress(node->raft, member->id, &progress) &&
-              progress.active && !progress.repairing && progress.match + behind_max >= last)))
+              peer_net_is_up(node->peers, member->id) && progress.active && !progress.repairing &&
+              progress.match + behind_max >= last)))
             return member;
     }
     return NULL;

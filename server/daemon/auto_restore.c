@@ -54,6 +54,7 @@ struct auto_restore {
     bool are_all_blank;
     bool are_most_blank; /* of the nodes that this one knows without the archive */
     bool has_observed;
+    bool is_twin_reported;  /* another member has recorded has_seen_twin */
     bool are_writers_blank; /* all members that the heartbeat names */
     struct observation observed;
     struct error error;
@@ -97,6 +98,7 @@ static enum answer member_ask(struct auto_restore *a, const char *name,
         has_response = a->options.daemon->send_request(peer->urls[i], a->options.filter, &query,
                                                        REQUEST_TIMEOUT_MS, &response, &why);
     }
+    a->is_twin_reported |= has_response && response.is_held;
     if (!has_response || response.refusal[0] != '\0')
         return FAIL(&a->error, has_response ? ANSWER_OBJECTS : ANSWER_NONE,
                     "waiting for %.60s (%.100s) to confirm that it is blank: %s", name,
@@ -401,7 +403,7 @@ static void check_done(struct io_job *job)
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
     if (!job_end(a))
         return;
-    if (twin_is_proven(a)) {
+    if (a->is_twin_reported || twin_is_proven(a)) {
         a->is_running = true;
         a->twin_update = (struct record_update){ .edit = twin_edit, .done = twin_done };
         node_record_update(a->options.node, &a->twin_update);

@@ -89,7 +89,7 @@ static bool head_find(struct repository_job *job, uint64_t cluster_id,
         return false;
     if (ret_head->number_max > 0)
         return true;
-    if (!timelines_dir_find(job->repository, cluster_id, 0, UINT32_MAX, &current->id, &job->error))
+    if (!timelines_dir_find(job->repository, cluster_id, &current->id, &job->error))
         return false;
     current->number = timeline_number(&current->id);
     current->history = timeline_history(&current->id);

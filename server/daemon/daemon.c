@@ -500,6 +500,10 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
     struct grpc_options options = grpc_options_of(d);
     if (is_open && grpc_server_open(&d->grpc, &options) == GRPC_SERVER_OK) {
         api_set_limits(&d->services.api, grpc_server_budget(d->grpc));
+        if (d->options.sizes.handshakes_max != 0)
+            budget_set_limit(
+                grpc_server_budget(d->grpc), BUDGET_HANDSHAKES,
+                (struct budget_limit){ .anonymous_max = 2 * d->options.sizes.handshakes_max });
         monitor_serve(&d->monitor, d->grpc, options.message_bytes_max);
         disk_space_open(&d->disk_space, &d->services, d->options.flags->member_dir,
                         d->options.disk_space, d->options.old_data);
@@ -558,7 +562,7 @@ static bool abandon(struct daemon *d, size_t id)
     uint64_t now_ms = io_now_ms(d->options.io);
     if (!d->options.on_abandoned ||
         (id != COMPONENT_ARCHIVES && id != COMPONENT_WITNESS && id != COMPONENT_BLANK_CHECK &&
-         id != COMPONENT_AUTO_RESTORE && id != COMPONENT_ROLE_MANAGER))
+         id != COMPONENT_AUTO_RESTORE && id != COMPONENT_JOIN && id != COMPONENT_ROLE_MANAGER))
         return false;
     if (d->abandon_ms == 0)
         d->abandon_ms = now_ms + CANCEL_WAIT_MS;

@@ -27,8 +27,9 @@
 struct daemon_sizes {
     uint32_t connections_max;
     uint32_t peer_unidentified_max; /* handshakes from unknown hosts on the peer port */
-    uint32_t calls_max;             /* concurrent client calls */
-    uint64_t headers_bytes_max;     /* total metadata of those calls */
+    uint32_t handshakes_max;    /* of clients at one address, if memory lowers the limit; else 0 */
+    uint32_t calls_max;         /* concurrent client calls */
+    uint64_t headers_bytes_max; /* total metadata of those calls */
     uint32_t requests_max;
     uint32_t watches_max;
     uint64_t watch_keys_bytes_max;

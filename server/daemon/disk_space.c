@@ -71,10 +71,10 @@ static void update_alarm(struct disk_space *r)
 static void old_data_report(struct disk_space *r)
 {
     if (r->old_bytes_found > 0 && r->old_bytes == 0)
-        LOG_WARNF("old data is using disk space in DATA_DIR/member.diverged-* or "
-                  "DATA_DIR/member.removed-*; a diverged "
-                  "directory without the file \"archived\" may have the only copy of some writes",
-                  log_text("data-dir", r->data_dir), log_number("bytes", r->old_bytes_found));
+        LOG_WARNF(
+            "old data is using disk space in DATA_DIR/member.old-*; it may have the only copy of "
+            "some writes, unless `holdfastctl data-dir show` says that they are archived",
+            log_text("data-dir", r->data_dir), log_number("bytes", r->old_bytes_found));
     r->old_bytes = r->old_bytes_found;
 }
 

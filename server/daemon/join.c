@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "server/cluster/blank.h"
+#include "server/cluster/forming.h"
 #include "server/cluster/move.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/transition.h"
@@ -75,7 +76,9 @@ static const char *configured_url(const struct join *j, uint32_t round)
 static const char *next_url(const struct join *j)
 {
     const struct membership *m = node_config_current(j->node);
-    if (j->query.moving_id != 0)
+    if (j->query.moving_id != 0 && j->has_response && j->response.member_url_count > 0)
+        return j->response.member_urls[0];
+    if (!node_is_blank(j->node))
         return m->member_count > 0 ? m->members[j->round % m->member_count].peer.urls[0] : NULL;
     const char *heard = node_blank_peer_url(j->node);
     const struct former_cluster *former = &j->cluster->former;
@@ -125,7 +128,7 @@ static void request_run(struct io_job *job)
     struct join *j = LIST_ENTRY(job, struct join, job);
     char alias[PEER_URL_BYTES_MAX + 1];
     j->has_response = request_send(j, &j->query);
-    if (!j->has_response || !alias_find(j, alias))
+    if (!j->has_response || j->query.moving_id != 0 || !alias_find(j, alias))
         return;
     struct peer_join_query query = j->query;
     query.peer_url_count = 1;
@@ -163,9 +166,8 @@ static void move_response_handle(struct join *j)
     j->round++;
     if (!j->has_response || j->response.cluster_id != node_status(j->node).cluster_id)
         return;
-    if (j->response.member_id == j->query.moving_id) {
-        node_move_on_granted(j->node);
-    } else if (j->response.refusal[0] != '\0' && !j->has_logged_refusal) {
+    node_move_on_granted(j->node, j->response.generation);
+    if (j->response.refusal[0] != '\0' && !j->has_logged_refusal) {
         j->has_logged_refusal = true;
         LOG_WARNF("the cluster does not accept this member's new peer URL",
                   log_text("why", j->response.refusal));
@@ -219,7 +221,7 @@ static void join_turn_end(void *self)
     if (j->is_stopped || j->is_running)
         return;
     uint64_t due_ms =
-        (j->query.moving_id != 0 ? node_move_asks_ms : node_blank_seeks_id_ms)(j->node);
+        (node_is_blank(j->node) ? node_blank_seeks_id_ms : node_move_asks_ms)(j->node);
     const char *url = due_ms != UINT64_MAX ? next_url(j) : NULL;
     if (!url)
         return;
@@ -229,6 +231,8 @@ static void join_turn_end(void *self)
         return;
     }
     snprintf(j->url, sizeof j->url, "%s", url);
+    if (!node_is_blank(j->node))
+        node_move_describe(j->node, &j->query);
     j->query.recipient_url = names_recipient(j) ? j->url : NULL;
     j->is_running = true;
     io_job_start(io, &j->job, IO_POOL_REMOTE, request_run, request_done);
@@ -243,13 +247,6 @@ void join_open(struct join *j, const struct daemon_options *options, struct node
                                          .zone = options->flags->zone,
                                          .peer_url_count = self->peer.count,
                                          .kind = kind_of(options->flags, &cluster->former) };
-    if (node_move_objection(node)) {
-        const struct node_record *r = node_record_of(node);
-        j->query.kind = PEER_JOIN_EXISTING;
-        j->query.moving_id = r->member_id;
-        j->query.moving_disk.generation = r->generation;
-        memcpy(j->query.moving_disk.incarnation, r->incarnation, INCARNATION_BYTES);
-    }
     j->query.is_manual = j->query.kind == PEER_JOIN_ADD && options->flags->if_empty < IF_EMPTY_JOIN;
     for (uint32_t i = 0; i < self->peer.count; i++)
         j->query.peer_urls[i] = self->peer.urls[i];

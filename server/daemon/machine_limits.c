@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/number.h"
+#include "rpc/wire/conn.h"
 #include "storage/store/address_space.h"
 
 enum { RESERVED_FILES = 512 };
@@ -40,6 +41,9 @@ static void shrink(struct daemon_sizes *sizes, uint64_t limit)
 {
     enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 16, MEMTABLE_SHARE = 24, UNIDENTIFIED_SHARE = 4 };
     limit_unidentified(sizes, limit / UNIDENTIFIED_SHARE / PEER_HANDSHAKE_BYTES_MAX);
+    uint64_t handshakes = limit / UNIDENTIFIED_SHARE / PEER_HANDSHAKE_BYTES_MAX;
+    if (handshakes < CONN_HANDSHAKES_MAX)
+        sizes->handshakes_max = (uint32_t)max_u64(handshakes, PEER_UNIDENTIFIED_MIN);
     if (limit / REQUESTS_SHARE < sizes->requests_bytes_max)
         sizes->requests_bytes_max = limit / REQUESTS_SHARE;
     uint64_t responses_bytes = max_u64(limit / RESPONSES_SHARE, min_u64(limit / 4, 32 << 20));

@@ -51,7 +51,7 @@ static bool trusts_system_cas(const struct options_tls *tls)
 bool unsafe_accepts_any_peer(const struct options *options, const struct addr_listen *members)
 {
     return has_plain_port(members, options->listen_peer_urls.count) ||
-           (options->peer_tls.ca_file[0] == '\0' && !options->peer_tls.client_cert_auth);
+           options->peer_tls.ca_file[0] == '\0';
 }
 
 void unsafe_warnings(const struct options *options, const struct addr_listen *clients,

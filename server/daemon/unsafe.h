@@ -15,7 +15,7 @@ void unsafe_warnings(const struct options *options, const struct addr_listen *cl
                      const struct addr_listen *members,
                      const char *ret_texts[UNSAFE_COUNT_MAX + 1]);
 
-/* Whether a peer port accepts connections without a verified certificate. */
+/* Whether a peer port accepts connections without a certificate from the cluster's own CA. */
 bool unsafe_accepts_any_peer(const struct options *options, const struct addr_listen *members);
 
 #endif

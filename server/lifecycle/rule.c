@@ -70,21 +70,21 @@ const struct transition *lifecycle_rule(const struct node_record *r, struct life
     return NULL;
 }
 
-/* A standby's protection against a rollback of its sources must outlive its data. */
-static void copy_inherit(const struct node_record *old, struct node_record *next)
+static bool had_caught_up(const struct node_record *r)
 {
-    bool had_caught_up =
-        old->caught_up == CAUGHT_UP_AS_STANDBY || old->caught_up == CAUGHT_UP_INHERITED;
-    next->min_point = old->min_point;
-    next->requires_signatures = old->requires_signatures;
-    if (had_caught_up && old->min_point.pos.term != 0)
-        next->caught_up = CAUGHT_UP_INHERITED;
+    return (r->caught_up == CAUGHT_UP_AS_STANDBY || r->caught_up == CAUGHT_UP_INHERITED) &&
+           r->min_point.pos.term != 0;
 }
 
 void lifecycle_apply(const struct transition *t, const struct lifecycle_event *event,
                      struct node_record *old, struct node_record *next)
 {
     next->state = t->next;
+    /* A standby's protection against a rollback of its sources must outlive its data. A node that
+     * yields may have got its point from the wrong history. */
+    if (event->kind != EVENT_YIELDED)
+        next->min_point = old->min_point;
+    next->requires_signatures = old->requires_signatures;
     switch (event->kind) {
     case EVENT_FORMED:
         next->has_seen_twin = false;
@@ -95,7 +95,8 @@ void lifecycle_apply(const struct transition *t, const struct lifecycle_event *e
         next->origin = event->kind == EVENT_ASSIGNED ? ORIGIN_JOIN : ORIGIN_LATE_STANDBY;
         break;
     case EVENT_COPIED:
-        copy_inherit(old, next);
+        if (had_caught_up(old))
+            next->caught_up = CAUGHT_UP_INHERITED;
         old->is_archived = event->is_archived;
         break;
     case EVENT_YIELDED:

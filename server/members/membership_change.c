@@ -126,8 +126,9 @@ static enum etcd_error member_move(struct membership *m, const struct member_cha
     if (error != ETCD_OK)
         return error;
     struct membership_member member = *membership_by_id(m, change->id);
-    if (member.generation++ != change->generation)
+    if (member.generation >= change->generation)
         return ETCD_E_MEMBER_NOT_FOUND;
+    member.generation = change->generation;
     if (member.roles == RAFT_VOTER)
         member.auto_promote = AUTO_PROMOTE_HIDDEN;
     member.roles = RAFT_LEARNER;
@@ -440,9 +441,10 @@ enum etcd_error membership_change_is_archived(const struct membership *current,
     for (uint32_t i = 0; i < next->member_count; i++) {
         struct membership_member *member = &next->members[i];
         uint64_t needed = needed_index(current, &member->peer, index);
+        bool was_voter = (roles_of(current, member->id) & RAFT_VOTER) || member->generation > 0;
         member->unarchived_index = needed > archived_index ? needed : 0;
         if (member->unarchived_index != 0 && (member->roles & RAFT_VOTER) &&
-            (!(roles_of(current, member->id) & RAFT_VOTER) || ++moved_count > 1))
+            (!was_voter || ++moved_count > 1))
             return ETCD_E_MEMBER_UNARCHIVED;
     }
     return ETCD_OK;

@@ -44,7 +44,7 @@ struct member_change {
     uint64_t replaces;              /* for a learner with auto_promote; 0: none */
     uint64_t succeeds; /* for adds: a removed member whose pending replacement now replaces this */
     const char *name;  /* with `succeeds`: that member's, which this one keeps; NULL: none */
-    uint32_t generation;    /* for MEMBER_MOVE: the one that it ends */
+    uint32_t generation;    /* for MEMBER_MOVE: the one that it begins */
     bool is_self_joined;    /* for a learner with auto_promote */
     bool is_in_maintenance; /* for MEMBER_SET_MAINTENANCE */
 };

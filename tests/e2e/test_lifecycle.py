@@ -157,6 +157,22 @@ def test_one_site_returns_without_the_initial_flags(tmp_path):
         assert get(a.start().wait_ready(), "key") == "kept"
 
 
+def test_a_leader_with_an_empty_mount_keeps_the_witness(tmp_path):
+    shared, empty = tmp_path / "shared", tmp_path / "empty"
+    shared.mkdir(), empty.mkdir()
+    with Cluster(2, ["--witness", f"file://{shared}"]) as pair:
+        witness_add(pair.start())
+        a, b = pair.nodes
+        a.stop()
+        a.flags = [*a.flags, "--witness", f"file://{empty}", "--leader-priority", "10"]
+        a.start()
+        wait_until(lambda: leader_of(pair) is a and len(list(empty.glob("witness/clusters/*"))) > 1)
+        put(pair, "key", "kept")
+        a.kill()
+        put(pair, "key", "at the other site")
+        assert "removed an unusable witness" not in a.log
+
+
 # ---- with authentication ----
 
 @pytest.fixture

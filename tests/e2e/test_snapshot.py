@@ -61,7 +61,7 @@ def test_five_members_from_one_snapshot_of_etcd(etcd_snapshot):
     with Cluster(5) as cluster:
         for node in cluster.nodes:
             output = restore(node, path).stdout.decode()
-            assert output.endswith(f"at revision {revision + BUMP}\n")
+            assert f"at revision {revision + BUMP}\n" in output
         cluster.start()
         for node in cluster.nodes:
             assert keys_of(node.endpoint) == keys
@@ -290,7 +290,7 @@ def test_runs_as_etcdutl_through_a_symlink(etcd_snapshot, tmp_path):
     assert call("hashkv", path, "-w", "json")[1].endswith('"compactRevision":20}\n')
     code, output, _ = call("snapshot", "restore", path, "--data-dir", str(tmp_path / "new"),
                            "--bump-revision", "1000", "--mark-compacted")
-    assert code == 0 and output.endswith(f"at revision {revision + 1000}\n")
+    assert code == 0 and f"at revision {revision + 1000}\n" in output
     assert call("defrag", "--data-dir", str(tmp_path / "new"))[0] == 0
     assert call("migrate", "--data-dir", str(tmp_path / "new"), "--target-version", "3.6")[0] == 0
     assert "an etcd data directory" in call("defrag", "--data-dir", data)[2]

@@ -560,6 +560,7 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
                                      false,
                                      2,
                                      { .generation = 1 },
+                                     true,
                                      NULL };
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_rpc_request(&(struct peer_rpc_request){ 1, bytes }, FRAME_BYTES_MAX));
@@ -571,7 +572,7 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
     put_frame(peer_encode_forward_query_result(&(struct peer_forward_query_result){ 1, 1, 1 }));
     put_frame(peer_encode_join_response(&(struct peer_join_response){
-        CLUSTER, 4, "no", true, false, { 9, 2 }, true, true, 5, 1, { "http://a:1" } }));
+        CLUSTER, 4, "no", true, false, { 9, 2 }, true, true, 1, 5, 1, { "http://a:1" } }));
     fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
     put_frame(peer_encode_join_query(&query));

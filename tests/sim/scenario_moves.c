@@ -45,7 +45,7 @@ static void wait_moved(struct scenario_run *s)
 {
     for (uint32_t ms = 0; !scenario_has_failed(s); ms += STEP_MS) {
         const struct membership_member member = member_of(s);
-        if (member.generation == 1 && member.roles == RAFT_VOTER)
+        if (member.generation > 0 && member.roles == RAFT_VOTER)
             break;
         scenario_expect(s, ms < LONG_MS, "the member was not moved");
         scenario_advance(s, STEP_MS);
@@ -58,6 +58,8 @@ static void test_new_address(struct scenario_run *s)
 {
     uint32_t victim = 1 + (uint32_t)prng_below(&s->rng, MEMBERS);
     copy_make(s);
+    for (uint32_t i = 1; i < MEMBERS; i++) /* so that the leader may dial before it commits */
+        scenario_host(s, i)->fsync_us = (uint32_t)prng_below(&s->rng, 200000);
     scenario_start_node(s, COPY);
     scenario_advance(s, SCENARIO_ELECTION_MS + prng_below(&s->rng, 600));
     sim_host_cut_power(scenario_host(s, victim));
@@ -97,10 +99,42 @@ static void test_copy_beside_original(struct scenario_run *s)
     scenario_put(s, ORIGINAL, "key", "after");
 }
 
+static void test_stale_copy(struct scenario_run *s)
+{
+    copy_make(s);
+    scenario_start_node(s, ORIGINAL);
+    scenario_wait_serving(s, ORIGINAL);
+    scenario_put(s, ORIGINAL, "key", "after the copy");
+    scenario_advance(s, STEP_MS);
+    sim_host_kill(scenario_host(s, ORIGINAL));
+    scenario_host(s, ORIGINAL)->is_used = false;
+    scenario_start_node(s, COPY);
+    scenario_advance(s, LONG_MS);
+    scenario_expect(s, member_of(s).generation == 0, "an old copy has displaced the member");
+}
+
+/* The member is recorded at a URL that leads nowhere, and then gets its flags back. */
+static void test_mistyped_address(struct scenario_run *s)
+{
+    struct sim_host *h = scenario_host(s, ORIGINAL);
+    copy_make(s);
+    h->flags.initial_advertise_peer_urls = "http://10.0.0.1:9";
+    scenario_start_node(s, ORIGINAL);
+    scenario_advance(s, SCENARIO_ELECTION_MS + prng_below(&s->rng, 1000));
+    sim_host_kill(h);
+    h->flags.initial_advertise_peer_urls = h->peer_urls[0];
+    scenario_start_node(s, ORIGINAL);
+    scenario_advance(s, 10 * SCENARIO_ELECTION_MS);
+    scenario_expect(s, member_of(s).roles == RAFT_VOTER, "the member has not regained its vote");
+    scenario_put(s, ORIGINAL, "key", "after");
+}
+
 const struct scenario scenarios_of_moves[] = {
     { "new-address", "a member that returns at another URL regains its vote", test_new_address, 4 },
     { "original-returns", "its directory at the old URL is then refused", test_original_returns,
       4 },
     { "copy-beside-original", "a running member is not moved", test_copy_beside_original, 4 },
+    { "stale-copy-moves", "nor is one whose copy lacks entries", test_stale_copy, 4 },
+    { "mistyped-address", "an unfinished move can be undone", test_mistyped_address, 4 },
     { 0 },
 };

@@ -49,13 +49,15 @@ static bool evidence_find(const struct chain_check *c, struct repository *r,
 {
     *ret_evidence =
         (struct chain_evidence){ .lost_number = c->lost_number, .lost_history = c->lost_history };
-    if (chain_rule_is_unrelated(&c->view, &c->head, ret_evidence)) {
-        struct timeline_id own;
-        if (!timelines_dir_find(r, c->next.record.id.cluster_id, c->view.own.lineage.history,
-                                (uint32_t)max_u64(c->lost_number, c->head.current.number), &own,
-                                error))
+    /* A repository that has only just taken the place of the right one has heartbeats too. */
+    struct timeline_record own = { .number = 0 };
+    struct timeline_end end;
+    if (chain_rule_is_unrelated(&c->view, &c->head, ret_evidence) &&
+        timeline_id_parse(c->view.timeline.text, &own.id) &&
+        timeline_number(&own.id) < c->head.current.number) {
+        if (!timelines_end_find(r, &own, &end, error))
             return false;
-        ret_evidence->was_here_first = own.name[0] != '\0';
+        ret_evidence->was_here_first = end.has_both;
     }
     if (c->head.number_max == 0)
         return marker_find(r, &ret_evidence->has_marker, error);

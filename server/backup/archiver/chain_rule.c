@@ -252,10 +252,11 @@ bool chain_rule_is_unrelated(const struct chain_view *v, const struct timeline_h
     /* A promoted or forced epoch serves without its record only until it can ask the repository. */
     bool is_serving =
         v->own.fence.index == 0 && (is_recorded(v) || (v->has_writes && own->timeline == 0));
-    bool is_related = current->history == own->history ||
-                      epoch_set_has(&current->chain, own->history, own->epoch) ||
-                      (evidence->lost_number > 0 && evidence->lost_history == own->history) ||
-                      evidence->was_here_first;
+    bool is_related =
+        current->history == own->history ||
+        epoch_set_has(&current->chain, own->history, own->epoch) ||
+        (evidence->lost_number > 0 && (is_recorded(v) || evidence->lost_history == own->history)) ||
+        evidence->was_here_first;
     return v->decides && is_serving && (current->number > 0 || evidence->lost_number > 0) &&
            !is_related;
 }

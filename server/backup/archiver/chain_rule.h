@@ -86,7 +86,7 @@ struct chain_evidence {
     struct heartbeat heartbeat; /* of the current timeline; see chain_rule_needs_heartbeat */
     uint32_t lost_number;       /* of a later timeline without a record; 0: none, or not sought */
     uint64_t lost_history;
-    bool was_here_first; /* this history has an earlier directory; see chain_rule_is_unrelated */
+    bool was_here_first; /* the cluster's own archive is there too; see chain_rule_is_unrelated */
 };
 
 enum chain_verdict chain_rule(const struct chain_view *view, const struct timeline_head *head,

@@ -162,7 +162,9 @@ bool successor_complete(struct successor *s, struct repository *r, const struct 
     timeline_name(t, number, s->random);
     bool is_known = epoch_set_has(&t->chain, current->history, current->epoch);
     bool is_rolled_back = is_known && current->number < s->known;
-    if (!is_known) /* the writer's epochs may be those of another repository, as for a clone */
+    bool has_expired = current->number == 0 && t->continues;
+    if (!is_known &&
+        !has_expired) /* the writer's epochs may be those of another repository, as for a clone */
         t->chain = (struct epoch_set){ { 0 } };
     epoch_set_merge(&t->chain, &current->chain);
     epoch_set_add(&t->chain, t->history, t->epoch);

@@ -76,8 +76,8 @@ static bool next_find(struct repository *r, uint64_t cluster_id, uint32_t number
            error_set(error, "%s", repository_error(r));
 }
 
-bool timelines_dir_find(struct repository *r, uint64_t cluster_id, uint64_t history, uint32_t below,
-                        struct timeline_id *ret_timeline, struct error *error)
+bool timelines_dir_find(struct repository *r, uint64_t cluster_id, struct timeline_id *ret_timeline,
+                        struct error *error)
 {
     struct timeline_id next = { .name = "" };
     *ret_timeline = next;
@@ -85,10 +85,9 @@ bool timelines_dir_find(struct repository *r, uint64_t cluster_id, uint64_t hist
         uint32_t number = timeline_number(&next);
         if (!next_find(r, cluster_id, number, &next, error))
             return false;
-        if (timeline_number(&next) <= number || timeline_number(&next) >= below)
+        if (timeline_number(&next) <= number)
             break;
-        if (history == 0 || timeline_history(&next) == history)
-            *ret_timeline = next;
+        *ret_timeline = next;
     }
     return true;
 }

@@ -74,10 +74,8 @@ bool timelines_end_find(struct repository *r, const struct timeline_record *time
 bool timelines_later_find(struct repository *r, uint64_t cluster_id, uint32_t number,
                           struct timeline_id *ret_later, struct error *error) MUST_USE;
 
-/* Finds the highest-numbered directory below `below` that has any file, and is of this history,
- * unless that is 0. Its name is "" if there is none. Nothing is verified, and each directory costs
- * a request. */
-bool timelines_dir_find(struct repository *r, uint64_t cluster_id, uint64_t history, uint32_t below,
-                        struct timeline_id *ret_timeline, struct error *error) MUST_USE;
+/* Finds the newest timeline that has a directory. Its name is "" if there is none. */
+bool timelines_dir_find(struct repository *r, uint64_t cluster_id, struct timeline_id *ret_timeline,
+                        struct error *error) MUST_USE;
 
 #endif

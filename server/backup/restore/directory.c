@@ -131,7 +131,7 @@ static bool lock_if(struct io *io, const char *member_dir,
 
 static bool is_empty(const struct node_record *r)
 {
-    return r->state == STATE_EMPTY;
+    return r->state == STATE_EMPTY && !r->needs_rewrite;
 }
 
 static bool is_unopened(const struct node_record *r)

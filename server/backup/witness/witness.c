@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/log.h"
 #include "base/number.h"
 #include "server/backup/witness/records.h"
@@ -36,6 +37,8 @@ struct witness {
     uint64_t repeated_term;         /* in which this leader has stored a record */
     uint64_t spoiled_id; /* a witness that has to be replaced, according to the last job */
     uint64_t retire_ms;  /* the earliest time to close `retired` */
+    uint64_t lost_id;    /* a witness that a majority of the voters finds lost */
+    uint64_t loss_ms;    /* the earliest time to compare with them */
     bool is_changing;
     struct member_change changes[2];
     struct member_change_request request;
@@ -44,6 +47,8 @@ struct witness {
     struct witness_record retired; /* to be closed once it has been removed; witness 0: none */
     struct raft_witness_ask ask;
     bool is_granted;
+    uint64_t loss_reports[RAFT_MEMBERS_MAX + 1]; /* registration IDs: our own, then the voters' */
+    uint32_t voter_count, reporter_count;
     struct peer_history registration;
     uint64_t restore_id; /* a restored cluster also registers under this; 0: none */
 };
@@ -96,7 +101,8 @@ static bool has_foreign_vote(const struct witness *w)
 static void job_end(struct witness *w, bool ok)
 {
     bool is_taken = ok && has_foreign_vote(w);
-    bool is_spoiled = is_taken || w->newest.is_lost || w->newest.is_obstructed;
+    bool is_spoiled = is_taken || (w->newest.is_lost && w->lost_id == w->newest.witness) ||
+                      w->newest.is_obstructed;
     w->spoiled_id = is_spoiled && !w->newest.is_closing ? w->newest.witness : 0;
     if (is_taken)
         ok = error_set(&w->job.error,
@@ -301,6 +307,45 @@ static void remove_if_spoiled(struct witness *w, uint64_t id, uint64_t now_ms)
     changes_submit(w, 2);
 }
 
+static bool loss_run(struct repository_job *job)
+{
+    struct witness *w = witness_of(job);
+    bool ok =
+        witness_registration_put(job->repository, w->loss_reports[0], w->registration, &job->error);
+    w->reporter_count = 0;
+    for (uint32_t i = 1; ok && i <= w->voter_count; i++) {
+        struct peer_history report;
+        ok = witness_registration_get(job->repository, w->loss_reports[i], &report, &job->error);
+        w->reporter_count += ok && report.id != 0;
+    }
+    return ok;
+}
+
+static void loss_done(struct repository_job *job, bool ok)
+{
+    struct witness *w = witness_of(job);
+    w->loss_ms = io_now_ms(job->options.io) + RETRY_MS;
+    if (ok && w->reporter_count > w->voter_count / 2)
+        w->spoiled_id = w->lost_id = w->newest.witness;
+}
+
+/* To a member whose directory is not mounted, a good witness looks lost too. So each member reports
+ * the loss in the repository, and the leader acts only if it finds a majority of reports there. */
+static void loss_compare_if_due(struct witness *w, const struct membership *m, uint64_t now_ms)
+{
+    uint64_t id = m->witness.id;
+    if (id == 0 || w->newest.witness != id || !w->newest.is_lost || w->lost_id == id ||
+        now_ms < w->loss_ms)
+        return;
+    w->registration = node_history(w->node);
+    w->loss_reports[0] = checksum_u64(id, node_status(w->node).member_id);
+    w->voter_count = 0;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        if (m->members[i].roles & RAFT_VOTER)
+            w->loss_reports[++w->voter_count] = checksum_u64(id, m->members[i].id);
+    repository_job_begin(&w->job, loss_run, loss_done);
+}
+
 static bool retire_run(struct repository_job *job)
 {
     struct witness_record *retired = &witness_of(job)->retired;
@@ -448,6 +493,8 @@ static void job_choose(struct witness *w, uint64_t now_ms)
         remove_if_spoiled(w, m->witness.id, now_ms);
         probe_if_due(w, now_ms);
     }
+    if (!w->job.is_running)
+        loss_compare_if_due(w, m, now_ms);
     if (!w->job.is_running)
         retire_if_due(w, m, now_ms);
     if (!w->job.is_running && m->wants_witness)

@@ -87,8 +87,7 @@ static enum ctl_exit data_dir_run(struct ctl *ctl, bool accepts)
     if (err == 0)
         return record_print(ctl, &record);
     return ctl_report_format(ctl, CTL_EXIT_ERROR, "cannot use %s: %s", member_dir,
-                             err == -ENOENT ? "it is empty, or not Holdfast's"
-                                            : record_strerror(err));
+                             err == -ENOENT ? "it has no identity file" : record_strerror(err));
 }
 
 static enum ctl_exit show_run(struct ctl *ctl)

@@ -564,7 +564,7 @@ static void check_security(const struct check *c)
              "authentication is disabled: every client that can connect has full access");
     if (unverified)
         note(c, DOCTOR_FAILED,
-             "Use https peer URLs with --peer-trusted-ca-file (docs/security.md).",
+             "Listen only on https peer URLs, with --peer-trusted-ca-file (docs/security.md).",
              "%s does not verify its peers: anyone who can reach its peer port can bypass "
              "authentication",
              unverified);

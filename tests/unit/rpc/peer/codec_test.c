@@ -670,23 +670,15 @@ Test(peer_codec, decoders_survive_corrupt_input)
     decode_corrupted(peer_encode_forward_query(&(struct peer_forward_query){ 7, 3 }), &prng);
     decode_corrupted(
         peer_encode_forward_query_result(&(struct peer_forward_query_result){ 7, 3, 9 }), &prng);
-    struct peer_join_query join = { "n4",
-                                    "a",
-                                    1,
-                                    { "http://h4:2380" },
-                                    PEER_JOIN_PROMOTE,
-                                    7,
-                                    { { 3, 9 }, 2, { 11, 12 } },
-                                    { 9, 2 },
-                                    5,
-                                    "http://h1:2380",
-                                    true,
-                                    2,
-                                    { .generation = 1 },
-                                    NULL };
+    struct peer_join_query join = { "n4", "a", 1, { "http://h4:2380" }, .kind = PEER_JOIN_PROMOTE };
+    join.point = (struct promotion_point){ { 3, 9 }, 2, { 11, 12 } };
+    join.history = (struct peer_history){ 9, 2 };
+    join.first_term = join.group_hash = join.moving_id = 7;
+    join.recipient_url = "http://h1:2380";
+    join.is_manual = join.has_moved = true;
     decode_corrupted(peer_encode_join_query(&join), &prng);
     decode_corrupted(peer_encode_join_response(&(struct peer_join_response){
-                         7, 8, "no", true, true, { 9, 2 }, true, true, 5, 1, { "http://a:1" } }),
+                         7, 8, "no", true, true, { 9, 2 }, true, true, 1, 5, 1, { "http://a:1" } }),
                      &prng);
     decode_corrupted(
         peer_encode_rpc_request(&(struct peer_rpc_request){ 7, slice_of_text("question") }, 4096),

@@ -153,6 +153,8 @@ Test(tls, megabytes_cross_in_both_directions, .timeout = 600)
     cr_expect(wire_proves_host(&r.ends[1].stream, "node.example"));
     cr_expect(wire_proves_host(&r.ends[1].stream, "127.0.0.1"));
     cr_expect_not(wire_proves_host(&r.ends[1].stream, "other.example"));
+    cr_expect(wire_certifies(&r.ends[1].stream, "node.example"));
+    cr_expect_not(wire_certifies(&r.ends[1].stream, "other.example"));
     rig_done(&r);
     free(bytes);
 }

@@ -80,7 +80,7 @@ Test(lifecycle_rule, a_restore_to_a_chosen_point_is_not_given_up)
     cr_assert_str_eq(rule(STATE_RESTORED, flags, EVENT_REFUSED), "--");
 }
 
-Test(lifecycle_rule, a_new_copy_keeps_the_protection_against_rollbacks)
+Test(lifecycle_rule, a_new_directory_keeps_the_protection_against_rollbacks)
 {
     const struct lifecycle_event event = { .kind = EVENT_COPIED };
     record = (struct node_record){ .state = STATE_STANDBY,
@@ -91,4 +91,9 @@ Test(lifecycle_rule, a_new_copy_keeps_the_protection_against_rollbacks)
                     &next);
     cr_assert(next.requires_signatures && next.min_point.pos.index == 7);
     cr_assert_eq(next.caught_up, CAUGHT_UP_INHERITED);
+    const struct lifecycle_event called_back = { .kind = EVENT_ASSIGNED };
+    next = (struct node_record){ .state = STATE_EMPTY };
+    lifecycle_apply(lifecycle_rule(&record, (struct lifecycle_flags){ 0 }, &called_back),
+                    &called_back, &record, &next);
+    cr_assert(next.requires_signatures && next.min_point.pos.index == 7);
 }

@@ -92,19 +92,27 @@ Test(chain_check, an_unrelated_archive_needs_no_keys)
     cr_assert_not(error_is_set(&c.keys_error), "that would suspend the cluster");
 }
 
-Test(chain_check, a_timeline_without_records_fences_only_its_predecessors)
+Test(chain_check, a_later_timeline_without_records_fences_any_cluster_that_has_archived)
 {
     struct chain_check parent = { .view.own.lineage = { ARCHIVE_RIG_HISTORY, 0, 1, 0 } };
     struct chain_check other = { .view.own.lineage = { 7, 0, 1, 0 } };
-    struct timeline_record first = { .id.cluster_id = ARCHIVE_RIG_CLUSTER, .history = 7 };
-    struct error error;
+    struct chain_check newcomer = { .view = { .own.lineage = { 7, 0, 0, 1 }, .has_writes = true } };
     archive_rig_log(&rig, 3, 1);
     records_expire();
     cr_assert_eq(check(&parent), CHAIN_SUPERSEDED);
-    cr_assert_eq(check(&other), CHAIN_UNRELATED);
-    timeline_name(&first, 1, 0);
-    cr_assert(heartbeat_put(rig.repository, &first.id, &(struct heartbeat){ 0 }, &error));
-    cr_assert_eq(check(&other), CHAIN_SUPERSEDED);
+    cr_assert_eq(check(&other), CHAIN_SUPERSEDED, "its own files may have expired too");
+    cr_assert_eq(check(&newcomer), CHAIN_UNRELATED);
+}
+
+Test(chain_check, a_heartbeat_does_not_make_an_unrelated_repository_the_clusters_own)
+{
+    struct chain_check c = { .view = { .own.lineage = { 7, 0, 1, 0 }, .has_timeline = true },
+                             .beats = true };
+    struct timeline_record own = { .id.cluster_id = ARCHIVE_RIG_CLUSTER, .history = 7 };
+    timeline_name(&own, 1, 0);
+    c.view.timeline = timeline_id_text(&own.id);
+    cr_assert_eq(check(&c), CHAIN_UNRELATED);
+    cr_assert(c.beats);
 }
 
 Test(chain_check, a_mount_point_that_has_received_an_upload_gets_no_record)

@@ -85,6 +85,10 @@ Test(chain_rule, another_history_fences_a_serving_cluster_only_as_its_successor)
     cr_assert_eq(judge(running(), other), CHAIN_UNRELATED);
     epoch_set_add(&other.chain, HISTORY, OWN);
     cr_assert_eq(judge(running(), other), CHAIN_SUPERSEDED, "the operator has named this cluster");
+    const struct chain_view v = running();
+    const struct chain_evidence expired = { .lost_number = 6, .lost_history = OTHER_HISTORY };
+    cr_assert_eq(chain_rule(&v, &(struct timeline_head){ .number_max = 0 }, &expired),
+                 CHAIN_SUPERSEDED);
 }
 
 Test(chain_rule, a_record_from_beyond_the_log_is_that_of_another_copy)
