@@ -154,8 +154,16 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
                   log_text("why", etcd_error_text(error)));
 }
 
-/* A copy under another name, or one that lacks acknowledged entries, must not displace a member
- * that is only restarting. */
+static bool urls_include(const struct membership_urls *all, const struct membership_urls *some)
+{
+    for (uint32_t i = 0; i < some->count; i++)
+        if (!membership_urls_overlap(all, &(struct membership_urls){ 1, { some->urls[i] } }))
+            return false;
+    return true;
+}
+
+/* A copy under another name, or one that lacks entries acknowledged to this leader, must not
+ * displace a member that is only restarting. */
 static bool may_take_over(const struct node *node, const struct membership_member *member,
                           const struct peer_join_query *query)
 {
@@ -173,7 +181,8 @@ uint32_t node_move_on_request(struct node *node, const struct membership_member 
     struct node_move *m = node->move;
     const struct peer_disk *disk = &query->moving_disk;
     const struct membership_urls peer = urls_of(query->peer_urls, query->peer_url_count);
-    bool is_registered = membership_urls_overlap(&member->peer, &peer);
+    /* Two copies whose URLs merely overlap must not get the same generation. */
+    bool is_registered = urls_include(&member->peer, &peer) && urls_include(&peer, &member->peer);
     bool is_behind = disk->generation < member->generation;
     bool is_under_way = member->roles == RAFT_LEARNER && member->generation > 0;
     if (memcmp(member->incarnation, disk->incarnation, sizeof disk->incarnation) != 0 ||
@@ -386,6 +395,7 @@ const struct node_module node_move_module = {
     .open = move_open,
     .check_start = move_begin,
     .check_hello = move_check_hello,
+    .on_hello = node_config_follow_move,
     .on_refused = move_on_refused,
     .on_status = move_on_status,
     .on_members = outdated_disconnect,

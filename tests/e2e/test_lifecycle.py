@@ -144,6 +144,17 @@ def test_a_member_that_returns_at_a_new_address_is_moved():
         put(cluster, "key", "with its vote")
 
 
+def test_a_member_finds_a_leader_that_has_moved_in_its_absence():
+    with Cluster(5) as cluster:
+        absent, leader, *_ = cluster.start().nodes
+        absent.kill()
+        leader.flags = [*leader.flags, "--leader-priority", "10"]
+        move(leader).wait_ready().wait_for('"role":"leader"')
+        put(cluster, "key", "later")
+        assert get(absent.start().wait_ready(), "key") == "later"
+        assert members(cluster)[leader.name]["peerURLs"] == [leader.peer_url]
+
+
 def test_one_site_returns_without_the_initial_flags(tmp_path):
     with Cluster(2, ["--witness", f"file://{tmp_path}"]) as pair:
         witness_add(pair.start())

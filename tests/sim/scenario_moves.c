@@ -88,6 +88,26 @@ static void test_original_returns(struct scenario_run *s)
     scenario_put(s, COPY, "key", "after");
 }
 
+/* The original also claims the URL of its successor, which is down. */
+static void test_urls_overlap(struct scenario_run *s)
+{
+    struct sim_host *original = scenario_host(s, ORIGINAL), *copy = scenario_host(s, COPY);
+    copy_make(s);
+    scenario_start_node(s, COPY);
+    wait_moved(s);
+    uint32_t generation = member_of(s).generation;
+    sim_host_kill(copy);
+    copy->is_used = false;
+    for (uint32_t i = 1; i < MEMBERS; i++) { /* a new leader does not know how far its log went */
+        sim_host_kill(scenario_host(s, i));
+        scenario_start_node(s, i);
+    }
+    original->flags.initial_advertise_peer_urls = "http://10.0.0.1:2380,http://10.0.0.4:2380";
+    scenario_start_node(s, ORIGINAL);
+    scenario_advance(s, LONG_MS);
+    scenario_expect(s, member_of(s).generation == generation, "an old generation has returned");
+}
+
 static void test_copy_beside_original(struct scenario_run *s)
 {
     copy_make(s);
@@ -133,6 +153,7 @@ const struct scenario scenarios_of_moves[] = {
     { "new-address", "a member that returns at another URL regains its vote", test_new_address, 4 },
     { "original-returns", "its directory at the old URL is then refused", test_original_returns,
       4 },
+    { "moved-urls-overlap", "even if it claims both URLs", test_urls_overlap, 4 },
     { "copy-beside-original", "a running member is not moved", test_copy_beside_original, 4 },
     { "stale-copy-moves", "nor is one whose copy lacks entries", test_stale_copy, 4 },
     { "mistyped-address", "an unfinished move can be undone", test_mistyped_address, 4 },

@@ -21,6 +21,7 @@ struct node_config {
     struct {
         uint64_t id;
         bool is_unknown;           /* URLs come from its Hello, not from the log */
+        uint32_t generation;       /* likewise, until the log has this one of the member */
         struct log_limit refusals; /* rate-limits logging of its rejections */
     } links[NODE_LINKS_MAX];       /* peers added to node->peers, oldest first */
     uint32_t link_count;
@@ -124,6 +125,7 @@ static bool link_add(struct node *node, uint64_t id, const char *const *urls, si
     if (i == c->link_count) {
         c->link_count++;
         c->links[i].id = id;
+        c->links[i].generation = 0;
         c->links[i].refusals = (struct log_limit){ 0 };
     }
     c->links[i].is_unknown = !node_config_is_member(node, id);
@@ -136,7 +138,10 @@ static void links_add_all(struct node *node, const struct membership *m)
         const struct membership_member *member = &m->members[i];
         bool is_added =
             m != &node->config->in_force && membership_by_id(&node->config->in_force, member->id);
-        if (member->id != node->record.member_id && !is_added)
+        uint32_t link = link_find(node, member->id);
+        bool has_moved = link < node->config->link_count &&
+                         node->config->links[link].generation > member->generation;
+        if (member->id != node->record.member_id && !is_added && !has_moved)
             IGNORE(!link_add(node, member->id, member->peer.urls, member->peer.count),
                    "already logged; continue with the others");
     }
@@ -198,6 +203,15 @@ void node_config_refresh(struct node *node)
 const struct membership *node_config_current(const struct node *node)
 {
     return &node->config->in_force;
+}
+
+void node_config_follow_move(struct node *node, const struct peer_hello *hello)
+{
+    const struct membership_member *member = member_find(node, hello->member_id);
+    if (member && hello->generation > member->generation && hello->peer_url_count > 0 &&
+        node->status.leader != node->record.member_id &&
+        link_add(node, member->id, hello->peer_urls, hello->peer_url_count))
+        node->config->links[link_find(node, member->id)].generation = hello->generation;
 }
 
 bool node_config_is_linked(const struct node *node, uint64_t id)

@@ -33,6 +33,10 @@ void node_config_announce(struct node *node, struct slice bootstrap);
 bool node_config_should_log_refusal(struct node *node, uint64_t id, struct slice text);
 bool node_config_admit_unknown_peer(struct node *node, const struct peer_hello *hello);
 
+/* Dials a member at the URLs in its accepted Hello if the log has yet to learn of its move. It may
+ * be the leader, from which that entry has to come. */
+void node_config_follow_move(struct node *node, const struct peer_hello *hello);
+
 extern const struct node_module node_config_module;
 
 #endif
