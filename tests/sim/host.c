@@ -7,8 +7,10 @@
 
 #include "base/assert.h"
 #include "server/backup/restore/directory.h"
+#include "server/cluster/forming.h"
 #include "server/cluster/waiting.h"
 #include "server/lifecycle/run.h"
+#include "server/node/replica/state.h"
 #include "server/node/replica/transition.h"
 #include "storage/disk/keyring.h"
 #include "tests/sim/check.h"
@@ -173,7 +175,10 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
     if (h->proc->is_dead)
         return;
     h->exit_code = code;
-    h->exit_event = node_final_event(sim_host_node(h));
+    const struct node *node = sim_host_node(h);
+    h->exit_event = node_final_event(node);
+    h->was_stranded = code == EXIT_CODE_RESTART && h->flags.standby_of[0] && node_is_blank(node) &&
+                      node->status.leader == 0;
     error_set(&h->exit_text, "%s", text);
     sim_proc_kill(h->proc);
     if (!h->proc->in_turn)
@@ -359,7 +364,8 @@ bool sim_host_must_serve(const struct sim_host *h)
 static bool restart_is_justified(const struct sim_host *h)
 {
     if (h->exit_event == EVENT_NONE)
-        return h->damage == DAMAGE_STORE || h->changes_role || h->disk_faults.has_refused_snapshot;
+        return h->damage == DAMAGE_STORE || h->changes_role || h->was_stranded ||
+               h->disk_faults.has_refused_snapshot;
     if (h->exit_event == EVENT_REMOVED || h->exit_event == EVENT_EXCLUDED)
         return sim_check_was_removed(h->sim, h->member_id);
     return h->exit_event == EVENT_ASSIGNED ||
@@ -464,6 +470,7 @@ bool sim_host_start(struct sim_host *h)
     h->start_count++;
     h->exit_code = EXIT_CODE_OK;
     h->exit_event = EVENT_NONE;
+    h->was_stranded = false;
     error_clear(&h->exit_text);
     h->proc = sim_proc_new(h, on_turn_end, h);
     h->proc->crash_after = h->start_crash_after;
