@@ -52,8 +52,9 @@ class FaultFs:
                 os.close(fd)
 
     def rules(self):
-        with open(os.path.join(self.mount, ".faults"), encoding="ascii") as rules:
-            return list(rules)
+        """Reads them in one call, because the text grows with the counters."""
+        with open(os.path.join(self.mount, ".faults"), "rb", buffering=0) as rules:
+            return rules.read(1 << 16).decode().splitlines(keepends=True)
 
     def met(self):
         """Returns the number of calls that each rule has matched."""
