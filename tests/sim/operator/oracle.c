@@ -149,12 +149,22 @@ bool oracle_is_live(const struct oracle *o, uint64_t for_us)
            c->healthy_us >= c->live_us + for_us;
 }
 
+/* Whether one began another history in a repository that had lost all trace of the other. */
+static bool are_unrelated(const struct oracle *o, const struct oracle_cluster *a,
+                          const struct oracle_cluster *b)
+{
+    return (a->began_us < o->emptied_us) != (b->began_us < o->emptied_us) &&
+           o->writes[a->last].first != o->writes[b->last].first;
+}
+
 /* Returns NULL if `next` may replace the primary, or else what is wrong with it. */
 static const char *succession_fault(const struct oracle *o, const struct oracle_cluster *next)
 {
     const struct oracle_cluster *old = o->primary;
     uint32_t fork = anchor_of(o, next->base);
     uint64_t recovery_us = permit_find(o, PERMIT_RECOVERY);
+    if (are_unrelated(o, old, next))
+        return NULL;
     if (next->primary_us != 0)
         return next->returns > 0 ? NULL : "it was superseded";
     if (is_overridden(o))
@@ -297,7 +307,7 @@ void oracle_check_reaches(struct oracle *o, uint32_t last, int64_t revision)
 
 static bool may_vanish(const struct oracle *o, const struct oracle_write *w, bool is_complete)
 {
-    if (w->acked_us < o->rolled_back_us)
+    if (w->acked_us < o->rolled_back_us || are_unrelated(o, w->cluster, o->primary))
         return true;
     bool is_wiped = w->cluster->wiped_us > w->sent_us; /* the response may have been under way */
     bool is_forced = w->cluster->forced_us > w->sent_us;

@@ -25,6 +25,8 @@
  * - A rollback of the repository may lose earlier writes of other clusters than the final one. If
  *   it removes a timeline record, new primaries need no reason, former ones may return twice,
  *   revisions may be reused, leases no longer apply, and writes may disappear with their disks.
+ *   If it removes them all, a cluster that is then bootstrapped is unrelated to the earlier ones,
+ *   and neither fences the other (I13) or lists its writes.
  * - A `standby lost` that fails may omit unarchived writes of a cluster whose member has since been
  *   wiped or forced, and anything after a prune has removed a base backup.
  *
@@ -109,6 +111,7 @@ struct oracle {
     bool is_pruned;
     bool has_lost_records;
     uint64_t rolled_back_us;
+    uint64_t emptied_us;            /* when a rollback last removed every timeline record */
     struct oracle_cluster *primary; /* NULL: none yet */
     uint32_t archived;              /* the primary's newest write that must be in the archive */
     uint32_t overlap_count;         /* writes by other clusters that an exception allowed */
