@@ -127,12 +127,13 @@ static void on_read_index(struct read *read, enum etcd_error error)
         node_auth_state_on_caught_up(LIST_ENTRY(read, struct node_auth_state, catch_up)->node);
 }
 
-/* Retries the ReadIndex if it times out during a long catch-up. */
+/* Retries the ReadIndex if it times out during a long catch-up. A halted member may be at the
+ * read index already, but it has not loaded its users. */
 static void catch_up(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
     if (node_auth_is_known(node) || a->catch_up.is_waiting || node->status.leader == 0 ||
-        node_is_read_only(node))
+        node_is_read_only(node) || node_is_halted(node))
         return;
     a->catch_up.ignores_suspension = true;
     node_read(node, &a->catch_up);

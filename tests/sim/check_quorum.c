@@ -186,6 +186,8 @@ void check_halted(struct sim_host *h, const struct node_debug_state *node)
         return;
     if (h->damage == DAMAGE_NONE)
         sim_fail(h->sim, "%s is halted although it was not damaged", h->name);
+    if (node_auth_is_known(sim_host_node(h)))
+        sim_fail(h->sim, "%s authorises requests although it is halted", h->name);
     if (node->is_serving || node->is_flushing || node->status.role == RAFT_LEADER ||
         node->newest->applied.index != store_published(node->store)->applied.index)
         sim_fail(h->sim, "%s uses its damaged store", h->name);

@@ -130,6 +130,20 @@ static void run_one_down(struct scenario_run *s, bool damages_leader)
     expect_recovery(s, c, met_by_seed(s));
 }
 
+/* One follower stays halted while the other is repaired. Its store has every entry, so a ReadIndex
+ * would succeed although it applies nothing. */
+static void test_idle(struct scenario_run *s)
+{
+    uint32_t leader = begin(s, true).damaged;
+    for (uint32_t i = 1; i < 3; i++)
+        scenario_restart_flushed(s, (leader + i) % 3);
+    for (uint32_t i = 1; i < 3; i++)
+        damage(s, (leader + i) % 3, BY_TABLE_LOAD);
+    for (uint32_t i = 1; i < 3; i++)
+        expect_repaired(s, (leader + i) % 3);
+    scenario_heal(s);
+}
+
 static void test_follower(struct scenario_run *s)
 {
     run_one_down(s, false);
@@ -284,6 +298,7 @@ const struct scenario scenarios_of_damage[] = {
     { "damage-follower", "with one member down, a damaged follower keeps the quorum", test_follower,
       0 },
     { "damage-leader", "so does a damaged leader", test_leader, 0 },
+    { "damage-idle", "a halted member authorises nobody, even if it is up to date", test_idle, 0 },
     { "damage-longest", "a damaged member with the longest log passes it on", test_longest, 0 },
     { "damage-two", "so do two damaged members, which are then repaired in turn", test_two, 0 },
     { "damage-two-from-log", "one repair follows another without a pause", test_two_from_log, 0 },
