@@ -61,6 +61,8 @@ void leader_load_update(struct leader_load *load, const struct node *node,
                         load->bytes.per_s >= QUEUE_BYTES_PER_S_MIN;
     load->explained_us =
         min_u64(LAGS_PER_PING * lag_us, min_u64(requests_per_s * US_PER_REQUEST, TURNS_MAX_US));
+    if (io_now_ms(node->io) < load->flooded_until_ms)
+        load->explained_us = LAGS_PER_PING * (uint64_t)lag_peak_us;
     if (has_probed)
         load->explained_us +=
             link_us - min_u64(link_us, load->probe.rtt_us + LAGS_PER_PING * lag_us);

@@ -23,7 +23,8 @@ struct leader_load {
      * loss that only the slowest pings show. */
     bool is_throttled;
     struct rtt_probe probe;
-    struct leader_rate bytes; /* to and from peers */
+    struct leader_rate bytes;  /* to and from peers */
+    uint64_t flooded_until_ms; /* set by the caller: until then, clients explain any long turn */
     /* Internal. */
     struct leader_rate requests;
     uint64_t carried_per_s; /* bytes, when the links last kept up */

@@ -147,6 +147,12 @@ bool node_prefer_serves_as_many(const struct node *node, uint64_t member)
 
 /* ---- evidence ---- */
 
+void node_prefer_on_flood(struct node *node)
+{
+    node->prefer->tenure.load.flooded_until_ms =
+        io_now_ms(node->io) + MEASURE_SAMPLES * MEASURE_INTERVAL_MS;
+}
+
 static void weigh(uint64_t *evidence_ms, bool holds, uint64_t max_ms)
 {
     *evidence_ms = holds ? min_u64(*evidence_ms + MEASURE_INTERVAL_MS, max_ms)

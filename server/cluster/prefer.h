@@ -19,6 +19,10 @@ bool node_prefer_serves_as_many(const struct node *node, uint64_t member);
  * target is not replaced for speed until its measurements change. */
 void node_prefer_on_request(struct node *node, uint64_t to);
 
+/* Reports that client connections are being shed. A flood slows the event loop without making any
+ * requests, and must not be mistaken for a lack of CPU. */
+void node_prefer_on_flood(struct node *node);
+
 /* What a transfer would gain. */
 enum prefer_gain {
     PREFER_RANK,    /* nothing that the voters' clients would notice */

@@ -25,6 +25,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "server/cluster/prefer.h"
 #include "server/daemon/node_settings.h"
 #include "storage/disk/layout.h"
 
@@ -74,6 +75,7 @@ struct daemon {
     struct services services;
     struct monitor monitor;
     struct grpc_server *grpc;
+    uint64_t shed_count; /* connections that it had refused or evicted, as of the last turn */
     struct alarms alarms;
     struct auto_compaction auto_compaction;
     struct disk_space disk_space;
@@ -420,7 +422,11 @@ static void server_turn_end(void *self)
         return;
     services_turn_end(&d->services, d->grpc);
     monitor_turn_end(&d->monitor);
-    grpc_server_flush(d->grpc);
+    const struct conn_counters *connections = &grpc_server_counters(d->grpc)->connections;
+    if (d->node && connections->refused + connections->evicted != d->shed_count)
+        node_prefer_on_flood(d->node);
+    d->shed_count = connections->refused + connections->evicted;
+    grpc_server_flush(d->grpc); /* may close it */
 }
 
 static void on_grpc_closed(void *self)
