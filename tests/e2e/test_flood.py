@@ -7,6 +7,7 @@ import contextlib
 import http.client
 import socket
 import ssl
+import struct
 import threading
 
 import pytest
@@ -17,6 +18,7 @@ from harness.gateway import PASSWORDS, connect, post
 from harness.tls import MixedNode, client_hello, server_flags
 
 FILES = 600  # per member, and also the number of connections that the attacker keeps open
+IP_BIND_ADDRESS_NO_PORT = 24
 ROOT = {"name": "root", "password": PASSWORDS["root"]}
 PAYLOADS = {
     "silence": b"",
@@ -37,11 +39,22 @@ def is_leader(node):
     return status["leader"] == status["header"]["member_id"]
 
 
+def attacker_socket():
+    """It reserves no port and skips TIME_WAIT, or the flood would take the ports of concurrent tests."""
+    s = socket.socket()
+    s.settimeout(1)
+    s.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
+    s.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    s.bind(("127.0.0.2", 0))
+    return s
+
+
 def flood(port, payload, is_full, stop):
     sockets = collections.deque()
     while not stop.is_set():
         with contextlib.suppress(OSError):
-            sockets.append(socket.create_connection(("127.0.0.1", port), 1, ("127.0.0.2", 0)))
+            sockets.append(attacker_socket())
+            sockets[-1].connect(("127.0.0.1", port))
             sockets[-1].send(payload)
         if len(sockets) > FILES:
             sockets.popleft().close()

@@ -46,7 +46,7 @@ def free_ports(count):
     try:
         while len(ports) < count:
             sockets.append(socket.socket())
-            sockets[-1].bind(("0.0.0.0", 0))  # some members listen on all addresses
+            sockets[-1].bind(("127.0.0.1", 0))
             port = sockets[-1].getsockname()[1]
             ports += [port] if is_ours(port) and port not in assigned_ports else []
         assigned_ports.update(ports)
