@@ -64,7 +64,8 @@ static void on_transferred(struct node_transfer *transfer, enum etcd_error error
     (void)error; /* a member that still leads tries again */
 }
 
-/* The successor is random, because this leader cannot tell which of the others are right. */
+/* The successor is random, because this leader cannot tell which of the others are right. It is
+ * not the last one, which has failed or handed leadership back. */
 static void hand_over(struct node_scrub *s, uint64_t now_ms)
 {
     struct node *node = s->node;
@@ -78,8 +79,9 @@ static void hand_over(struct node_scrub *s, uint64_t now_ms)
         return;
     s->hand_over_ms = now_ms + ((uint64_t)POLL_MS << s->hand_overs);
     s->hand_overs += s->hand_overs < HAND_OVER_DOUBLINGS_MAX;
-    s->transfer = (struct node_transfer){ .to = eligible[node->io->ops->random(node->io) % count],
-                                          .done = on_transferred };
+    uint64_t choice = node->io->ops->random(node->io) % count;
+    choice += eligible[choice] == s->transfer.to;
+    s->transfer = (struct node_transfer){ .to = eligible[choice % count], .done = on_transferred };
     LOG_WARNF("transferring leadership, because this member's data is damaged or in doubt",
               LOG_MEMBER(node, s->transfer.to));
     node_transfer(node, &s->transfer);
