@@ -205,6 +205,8 @@ void raft_on_append(struct raft *r, const struct raft_msg *msg)
         r->verified = matched;
     if (r->log.commit > r->verified)
         r->verified = r->log.commit;
+    if (a->offer > r->offered)
+        r->offered = a->offer;
     /* A message that only advances the commit index needs no response. */
     if (a->entry_count > 0 || !advances_commit || matched > r->acked)
         queue_ack(r, matched);

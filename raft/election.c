@@ -116,6 +116,7 @@ static void enter_term(struct raft *r, uint64_t term)
     r->is_transfer_election = false;
     r->repair_has_target = false;
     r->verified = 0;
+    r->offered = 0;
     r->acked = 0;
     r->is_ack_pending = false;
     r->sent_window_full = false;

@@ -21,6 +21,8 @@ void raft_heartbeat_send(struct raft *r, const struct raft_progress *member)
 void raft_heartbeat_round(struct raft *r)
 {
     r->round++;
+    r->round_ms = r->now_ms;
+    r->wants_round = false;
     if (r->now_ms > r->heartbeat_due_ms + r->options.heartbeat_ms)
         r->heartbeats_late++;
     r->heartbeat_due_ms = r->now_ms + r->options.heartbeat_ms;

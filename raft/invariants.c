@@ -208,7 +208,7 @@ static void check_reads(const struct raft *r)
         const struct raft_read *read = &r->reads[i];
         ASSERT(r->role == RAFT_LEADER || read->member == r->options.id);
         if (r->role == RAFT_LEADER)
-            ASSERT(read->round <= r->round + 1 && read->index <= r->log.commit);
+            ASSERT(read->round <= r->round + 1 && read->index <= raft_acknowledged_index(r));
         if (i == 0)
             continue;
         ASSERT(read[-1].arrived_ms <= read->arrived_ms);

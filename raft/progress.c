@@ -52,6 +52,7 @@ void raft_members_install(struct raft *r, const struct raft_config *config)
             r->member_count++;
             r->members[at].id = config->members[i].id;
             r->members[at].fetching = false;
+            r->members[at].is_distant = false;
             r->members[at].roles = 0;
             r->members[at].vote_term = 0;
             raft_progress_reset(r, &r->members[at], 1);
@@ -86,6 +87,8 @@ void raft_progress_reset(struct raft *r, struct raft_progress *p, uint64_t next)
     p->retry_ms = 0;
     p->append_ms = r->now_ms;
     p->commit_sent = 0;
+    p->offer_sent = 0;
+    p->read_index = 0;
     p->heard = false;
     p->heard_ms = 0;
     p->contact_ms = r->now_ms;
@@ -150,6 +153,7 @@ void raft_progress_reset_match(const struct raft *r, struct raft_progress *p)
 {
     p->match = 0;
     p->commit_sent = 0;
+    p->offer_sent = 0;
     raft_progress_probe(p, r->log.last.index > 0 ? r->log.last.index : 1);
 }
 

@@ -77,6 +77,7 @@ static enum raft_err check(const struct raft *r, const struct raft_event *event)
                                    &event->snapshot_installed.config);
     case RAFT_EV_TICK:
     case RAFT_EV_READ:
+    case RAFT_EV_CONFIRM:
     case RAFT_EV_LINK:
     case RAFT_EV_RAISE_TERM:
     case RAFT_EV_STARTED:
@@ -163,6 +164,9 @@ static void dispatch(struct raft *r, const struct raft_event *event)
     case RAFT_EV_READ:
         raft_on_read(r, event->read.context);
         return;
+    case RAFT_EV_CONFIRM:
+        r->wants_round = true;
+        return;
     case RAFT_EV_FETCHED:
         raft_on_fetched(r, event);
         return;
@@ -226,11 +230,10 @@ static void begin(struct raft *r, uint64_t now_ms)
 static void leader_step(struct raft *r)
 {
     raft_commit_advance(r);
-    if (r->now_ms >= r->heartbeat_due_ms)
+    if (r->now_ms >= raft_round_due_ms(r))
         raft_heartbeat_round(r);
-    raft_reads_begin_round(r);
-    raft_reads_confirm(r);
     raft_replicate(r);
+    raft_reads_confirm(r); /* a response follows the commit index that its reads need */
     raft_repair_hand_over(r);
     raft_transfer_advance(r);
 }
@@ -242,7 +245,7 @@ static uint64_t deadline_ms(const struct raft *r)
                        raft_witness_deadline_ms(r));
     uint64_t contact_ms = raft_quorum_contact_ms(r);
     uint64_t lost_ms = contact_ms + r->options.election_timeout_ms;
-    return min_u64(min_u64(r->heartbeat_due_ms, lost_ms), raft_transfer_deadline_ms(r));
+    return min_u64(min_u64(raft_round_due_ms(r), lost_ms), raft_transfer_deadline_ms(r));
 }
 
 static bool status_differs(struct raft_status a, struct raft_status b)
@@ -322,6 +325,8 @@ enum raft_err raft_step(struct raft *r, const struct raft_event *event,
     dispatch(r, event);
     if (r->role == RAFT_LEADER)
         leader_step(r);
+    else
+        raft_offer_accept(r);
     raft_witness_advance(r);
     raft_repair_advance(r);
     gather(r, ret_ready);

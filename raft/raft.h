@@ -76,12 +76,13 @@ struct raft_msg_vote_result {
 struct raft_msg_append {
     struct raft_pos prev;
     uint64_t commit;
+    uint64_t offer; /* entries up to here lack only the receiver's disk for a quorum; 0: none */
     const struct raft_entry *entries; /* consecutive, starting at prev.index + 1; may be NULL */
     uint32_t entry_count;
+    uint32_t config_count;
     /* The configurations in these entries, in order, as decoded by the receiving caller. Outgoing
      * messages leave this empty, because the encoded entries already contain them. */
     const struct raft_config_at *configs;
-    uint32_t config_count;
 };
 
 struct raft_msg_append_result {
@@ -165,6 +166,8 @@ enum raft_event_type {
     RAFT_EV_FLUSHED,
     /* This node requests a read index for a linearizable read (I11). */
     RAFT_EV_READ,
+    /* The caller is waiting for raft_next_round, so a leader starts it as soon as it may. */
+    RAFT_EV_CONFIRM,
     /* Completes one of ready.fetches. Fails with RAFT_E_MESSAGE if the entries do not belong to
      * this log, which means that the log store is corrupt. */
     RAFT_EV_FETCHED,
@@ -264,9 +267,9 @@ struct raft_status {
     uint64_t leader; /* 0: unknown */
 };
 
-/* The result of RAFT_EV_READ: serve the read once applied >= index. A request is refused if no
- * leader confirmed it within an election timeout, or if the leader changed. The caller may
- * retry. */
+/* The result of RAFT_EV_READ: serve the read once applied >= index. If the term ends before that
+ * index is committed, the log may never reach it. A request is refused if no leader confirmed it
+ * within an election timeout, or if the leader changed. The caller may retry in all these cases. */
 struct raft_read_result {
     uint64_t context;
     uint64_t index;
@@ -417,6 +420,11 @@ void raft_set_passive(struct raft *r, bool is_passive);
  * intact, so this has no effect on votes or quorums. */
 void raft_set_damaged(struct raft *r, bool is_damaged);
 
+/* A leader makes commit offers only to distant members, because each offer costs a message and
+ * makes reads wait for the entries that it covers. The setting never affects safety (R4). It is
+ * initially false, outlasts terms, and is ignored for an unknown member. */
+void raft_set_distant(struct raft *r, uint64_t member, bool is_distant);
+
 /* Handles one event. Any result but RAFT_OK means that the event was rejected and nothing changed;
  * *ret_ready then contains only the deadline. */
 enum raft_err raft_step(struct raft *r, const struct raft_event *event,
@@ -441,6 +449,24 @@ bool raft_has_capacity(const struct raft *r, uint32_t count, uint64_t bytes);
 struct raft_status raft_status(const struct raft *r);
 struct raft_pos raft_last_pos(const struct raft *r);
 uint64_t raft_commit_index(const struct raft *r);
+
+/* On a leader, returns an index that covers every write that any member has acknowledged up to this
+ * term (R2). It may be ahead of the commit index. Other members return their commit index. */
+uint64_t raft_acknowledged_index(const struct raft *r);
+
+/* For requests other than reads that need a confirmed leader; leader only. Note raft_next_round
+ * when one arrives. If raft_confirmed_round reaches it in the same term, no later leader existed
+ * when the request began. `requester` is the member that forwarded it in this term, or 0. */
+uint64_t raft_next_round(const struct raft *r);
+uint64_t raft_confirmed_round(const struct raft *r, uint64_t requester);
+
+/* Returns how long after the last heartbeat round, or batch of reads, the next may start while
+ * `in_flight` are unanswered. Four start at once, which fills a local link. A longer link holds
+ * more, and spaces them by at most a sixteenth of its round trip, or by the clock's resolution. */
+static inline uint64_t raft_round_gap_ms(uint64_t in_flight)
+{
+    return (in_flight + 28) / 32;
+}
 
 /* The last entry that is durable on this node, and the total size of those after it. */
 uint64_t raft_durable_index(const struct raft *r);

@@ -15,7 +15,6 @@
 
 enum {
     RAFT_APPENDS_PER_STEP_MAX = 16, /* per member; its next response triggers more */
-    RAFT_ROUNDS_INFLIGHT_MAX = 4,   /* further reads share the next round */
     RAFT_MESSAGES_MAX =
         RAFT_MEMBERS_MAX * (RAFT_APPENDS_PER_STEP_MAX + 5) + RAFT_READS_WAITING_MAX + 8,
 };
@@ -49,6 +48,9 @@ struct raft_progress {
     uint64_t retry_ms;    /* after window_full: paused until then, or until it reports space */
     uint64_t append_ms;   /* last append that expects a response, or last response */
     uint64_t commit_sent; /* the highest commit index that was sent to the member */
+    uint64_t offer_sent;  /* the last commit offer */
+    uint64_t read_index;  /* of its last read */
+    bool is_distant;      /* raft_set_distant */
 
     bool heard; /* heard from in this term, at heard_ms */
     uint64_t heard_ms;
@@ -88,7 +90,7 @@ struct raft_read {
     uint64_t context; /* the caller's for local reads, otherwise the requesting member's */
     uint64_t seq;     /* local reads: the sequence number sent to the leader */
     uint64_t arrived_ms;
-    uint64_t index; /* leader: the commit index when the read arrived */
+    uint64_t index; /* leader: the acknowledged index when the read arrived */
     uint64_t round; /* leader: the first round started after the read arrived */
 };
 
@@ -154,6 +156,9 @@ struct raft {
     bool is_ack_pending;
     bool sent_window_full;
 
+    /* offer.c */
+    uint64_t offered; /* the highest offer sent or received in this term */
+
     /* membership.c */
     struct raft_config_at config;        /* in force */
     struct raft_config_at config_before; /* takes effect again if that entry is truncated */
@@ -165,6 +170,7 @@ struct raft {
     /* replication.c, heartbeat.c: mostly leader state */
     uint64_t term_first_index; /* index of the NOOP, the first entry of this term */
     uint64_t round;            /* the last heartbeat round started in this term */
+    uint64_t round_ms;         /* when it started */
     uint64_t heartbeat_due_ms;
     uint64_t heartbeats_late; /* since open */
     uint64_t keep_index;      /* followers: as last reported by the leader */
@@ -193,6 +199,7 @@ struct raft {
     /* read_index.c */
     struct raft_read *reads; /* RAFT_READS_WAITING_MAX; oldest first */
     uint32_t read_count;
+    bool wants_round;       /* leader: something is waiting for the next heartbeat round */
     uint64_t read_seq_base; /* different at each start */
     uint64_t read_seq_last;
     uint64_t read_seq_sent; /* requests up to this number were sent to reads_sent_to */
@@ -267,6 +274,11 @@ void raft_replication_on_link(struct raft *r, struct raft_progress *p, bool is_u
 void raft_commit_advance(struct raft *r);
 void raft_replicate(struct raft *r);
 
+/* offer.c */
+/* Returns the offer for a member that has been sent the log up to sent_index, or 0. */
+uint64_t raft_offer_for(const struct raft *r, const struct raft_progress *p, uint64_t sent_index);
+void raft_offer_accept(struct raft *r); /* after each event on a member that does not lead */
+
 /* heartbeat.c */
 void raft_on_heartbeat(struct raft *r, const struct raft_msg *msg);
 void raft_on_heartbeat_result(struct raft *r, const struct raft_msg *msg);
@@ -284,7 +296,7 @@ void raft_reads_on_leader(struct raft *r);  /* another member has become the kno
 void raft_reads_on_elected(struct raft *r); /* this node has become leader */
 void raft_reads_on_deposed(struct raft *r); /* this node has stepped down */
 void raft_reads_send(struct raft *r);
-void raft_reads_begin_round(struct raft *r);
+uint64_t raft_round_due_ms(const struct raft *r); /* when a leader starts its next round */
 void raft_reads_confirm(struct raft *r);
 uint64_t raft_reads_deadline_ms(const struct raft *r);
 

@@ -1,12 +1,15 @@
 /* ReadIndex: linearizable reads without a log entry (thesis §6.4, I11).
  *
- * The leader records the commit index and the next heartbeat round for each read. Once a quorum has
- * acknowledged that round or a later one, no newer leader can have existed when the read arrived.
+ * The leader records the acknowledged index and the next heartbeat round for each read. Once a
+ * quorum has been in its term since the read began, no newer leader can have existed by then. The
+ * leader knows that of itself, of the members that acknowledge that round or a later one, and of
+ * the follower that sent the request. With three voters, a follower's read thus needs no round.
  * Reads also wait until the leader has committed an entry of its own term, because until then it
  * does not know what its predecessors committed.
  *
  * A follower requests a read index from the leader with an increasing sequence number. A response
  * therefore covers all earlier requests, and only the newest request needs to be retransmitted. */
+#include "base/number.h"
 #include "raft/raft_internal.h"
 
 /* ---- the queue ---- */
@@ -48,8 +51,9 @@ static bool add_read(struct raft *r, struct raft_read read)
         return false;
     }
     if (r->role == RAFT_LEADER) {
-        read.index = r->log.commit;
+        read.index = raft_acknowledged_index(r);
         read.round = r->round + 1;
+        r->wants_round |= raft_confirmed_round(r, read.member) < read.round;
     }
     r->reads[r->read_count++] = read;
     return true;
@@ -83,35 +87,48 @@ void raft_on_read(struct raft *r, uint64_t context)
  * The same holds for a single-server change, whose majorities overlap those of the previous
  * configuration. No leader can be elected under an even older configuration, because the previous
  * one was committed in this leader's term. */
-static uint64_t confirmed_round(const struct raft *r)
+uint64_t raft_confirmed_round(const struct raft *r, uint64_t requester)
 {
     uint64_t values[RAFT_MEMBERS_MAX] = { 0 };
-    for (uint32_t i = 0; i < r->member_count; i++)
-        values[i] = r->members[i].round;
+    for (uint32_t i = 0; i < r->member_count; i++) {
+        const struct raft_progress *p = &r->members[i];
+        bool is_in_term = p->id == r->options.id || (p->id == requester && p->repairing == 0);
+        values[i] = is_in_term ? raft_next_round(r) : p->round;
+    }
     return raft_quorum_value(r, values);
 }
 
-/* A few rounds are pipelined; reads beyond those share the next round. */
-void raft_reads_begin_round(struct raft *r)
+uint64_t raft_next_round(const struct raft *r)
 {
-    if (r->read_count == 0 || r->reads[r->read_count - 1].round <= r->round)
-        return;
-    if (r->round - confirmed_round(r) < RAFT_ROUNDS_INFLIGHT_MAX)
-        raft_heartbeat_round(r);
+    return r->round + 1;
 }
 
+uint64_t raft_round_due_ms(const struct raft *r)
+{
+    if (!r->wants_round)
+        return r->heartbeat_due_ms;
+    uint64_t in_flight = r->round - min_u64(raft_confirmed_round(r, 0), r->round);
+    return min_u64(r->round_ms + raft_round_gap_ms(in_flight), r->heartbeat_due_ms);
+}
+
+/* Each member's reads are confirmed in order, but they may overtake those of another. */
 void raft_reads_confirm(struct raft *r)
 {
     if (r->read_count == 0 || r->log.commit < r->term_first_index)
         return;
-    uint64_t round = confirmed_round(r);
-    uint32_t count = 0;
-    for (; count < r->read_count && r->reads[count].round <= round; count++) {
-        const struct raft_read *read = &r->reads[count];
-        push_result(r, read, read->index > r->term_first_index ? read->index : r->term_first_index,
-                    false);
+    uint64_t requester = 0;
+    uint64_t round = 0;
+    uint32_t kept = 0;
+    for (const struct raft_read *read = r->reads; read < r->reads + r->read_count; read++) {
+        if (read->member != requester)
+            round = raft_confirmed_round(r, read->member);
+        requester = read->member;
+        if (read->round <= round)
+            push_result(r, read, read->index, false);
+        else
+            r->reads[kept++] = *read;
     }
-    drop_reads(r, 0, count);
+    r->read_count = kept;
 }
 
 /* A follower retransmits its newest request until it gets a response; queue it only once. */
@@ -138,6 +155,7 @@ void raft_on_read_index(struct raft *r, const struct raft_msg *msg)
     raft_progress_mark_active(r, p);
     if (p->repairing == 0)
         p->contact_ms = r->now_ms;
+    p->read_index = raft_acknowledged_index(r);
     if (!is_queued(r, msg))
         IGNORE(add_read(r, read), "add_read has refused the read");
 }
@@ -151,7 +169,7 @@ void raft_reads_on_elected(struct raft *r)
         sent++;
     refuse_first(r, sent);
     for (uint32_t i = 0; i < r->read_count; i++) {
-        r->reads[i].index = r->log.commit;
+        r->reads[i].index = raft_acknowledged_index(r);
         r->reads[i].round = 1;
     }
 }

@@ -1,4 +1,5 @@
 /* The leader's side of log replication (Raft §5.3, thesis §10.2.1), and the commit rule. */
+#include "base/number.h"
 #include "raft/raft_internal.h"
 
 /* ---- commit ---- */
@@ -114,15 +115,18 @@ static bool push_append(struct raft *r, struct raft_progress *p, uint64_t first,
         raft_progress_snapshot(p);
         return false;
     }
+    uint64_t end = prev.index + count;
+    p->offer_sent = raft_offer_for(r, p, end);
+    r->offered = max_u64(r->offered, p->offer_sent);
     raft_push_message(r, &(struct raft_msg){
                              .type = RAFT_MSG_APPEND,
                              .to = p->id,
                              .append = { .prev = prev,
                                          .commit = r->log.commit,
+                                         .offer = p->offer_sent,
                                          .entries = entries,
                                          .entry_count = count },
                          });
-    uint64_t end = prev.index + count;
     p->commit_sent = r->log.commit < end ? r->log.commit : end;
     return true;
 }
@@ -159,14 +163,21 @@ static void request_fetch(struct raft *r, struct raft_progress *p)
 }
 
 /* Returns whether the commit index is worth a separate message. It is not while more entries are
- * waiting to commit, because the next append or commit notice will carry it, or failing that, the
- * next heartbeat. */
+ * about to commit, because the next append or commit notice will carry it, or failing that, the
+ * next heartbeat. But a read must not wait for that, and offered entries are a long way from their
+ * commit. */
 static bool has_commit_notice(const struct raft *r, const struct raft_progress *p)
 {
-    if (r->log.commit < r->log.last.index)
+    if (r->log.commit < r->log.last.index && r->offered <= r->log.commit &&
+        p->read_index <= p->commit_sent)
         return false;
-    uint64_t usable_commit = r->log.commit < p->next - 1 ? r->log.commit : p->next - 1;
-    return usable_commit > p->commit_sent;
+    uint64_t known = max_u64(p->commit_sent, min_u64(p->offer_sent, p->match));
+    return min_u64(r->log.commit, p->next - 1) > known;
+}
+
+static bool has_new_offer(const struct raft *r, const struct raft_progress *p)
+{
+    return p->is_distant && raft_offer_for(r, p, p->next - 1) > p->offer_sent;
 }
 
 static void send_pipelined(struct raft *r, struct raft_progress *p)
@@ -190,7 +201,7 @@ static void send_pipelined(struct raft *r, struct raft_progress *p)
     }
     if (p->gap_check_due)
         p->append_ms = r->now_ms;
-    if (sent == 0 && (p->gap_check_due || has_commit_notice(r, p)))
+    if (sent == 0 && (p->gap_check_due || has_commit_notice(r, p) || has_new_offer(r, p)))
         IGNORE(push_append(r, p, p->next, NULL, 0), "on failure, the member gets a snapshot");
     p->gap_check_due = false;
 }

@@ -502,6 +502,7 @@ struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *request)
     pb.context = request->context;
     pb.id = request->id;
     pb.renews = request->renews;
+    pb.term = request->term;
     return out_of_head(&PEER_MESSAGE(LEASE_RPC, lease_rpc, &pb));
 }
 

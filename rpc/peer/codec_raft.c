@@ -110,6 +110,7 @@ static void raft_to_pb(struct raft_pb *pb, const struct raft_msg *msg)
         PB_BODY(APPEND, append);
         pb->append.prev = position_to_pb(pb, msg->append.prev);
         pb->append.commit = msg->append.commit;
+        pb->append.offer = msg->append.offer;
         pb->append.entry_count = msg->append.entry_count;
         break;
     case RAFT_MSG_APPEND_RESULT:
@@ -229,6 +230,7 @@ static bool append_of_pb(const Holdfastpb__RaftMessage *raft, struct block *bloc
     msg->append = (struct raft_msg_append){
         .prev = before,
         .commit = pb->commit,
+        .offer = pb->offer,
         .entry_count = pb->entry_count,
     };
     struct slice rest = attachment;

@@ -400,7 +400,7 @@ static bool dispatch_forward_query(struct peer_conn *c, const Holdfastpb__Forwar
 static bool dispatch_lease_rpc(struct peer_conn *c, const Holdfastpb__LeaseRpc *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_lease_rpc request = { pb->context, pb->id, pb->renews };
+    struct peer_lease_rpc request = { pb->context, pb->id, pb->renews, pb->term };
     h->on_lease_rpc(h->owner, c->member->id, &request);
     return true;
 }

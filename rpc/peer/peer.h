@@ -174,6 +174,7 @@ struct peer_lease_rpc {
     uint64_t context; /* chosen by the requester */
     int64_t id;
     bool renews;
+    uint64_t term; /* the requester's; 0: unknown */
 };
 
 struct peer_lease_response {

@@ -37,8 +37,8 @@ struct incoming {
     uint64_t member; /* the sender; if that is this member, `id` is also in `outgoing` */
     uint64_t id;
     const Holdfastpb__LeaderRequest *request;
-    uint64_t commit_index; /* when the RPC arrived */
-    bool is_started;       /* false until may_begin */
+    uint64_t acknowledged_index; /* when the RPC arrived */
+    bool is_started;             /* false until may_begin */
     struct arena arena;
     struct member_change changes[CHANGES_MAX];
     struct member_change_request change;
@@ -408,7 +408,7 @@ void node_on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_req
     in->node = node;
     in->member = member;
     in->id = request->id;
-    in->commit_index = raft_commit_index(node->raft);
+    in->acknowledged_index = raft_acknowledged_index(node->raft);
     arena_init(&in->arena, REQUEST_BYTES_MAX);
     list_init(&in->link);
     list_push_back(&rpcs->incoming, &in->link);
@@ -433,7 +433,7 @@ static bool may_begin(const struct node *node, const struct incoming *in)
         return false;
     return !in->request->caller ||
            (node_auth_is_known(node) && node_leads(node) &&
-            machine_newest(node->machine)->applied.index >= in->commit_index);
+            machine_newest(node->machine)->applied.index >= in->acknowledged_index);
 }
 
 /* Handles at most one RPC. That may complete others, so the caller restarts the scan. */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/number.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/flush.h"
@@ -12,6 +13,7 @@ enum {
     OUTLIERS = MEASURE_SAMPLES / 5,
     WINDOW_US = MEASURE_SAMPLES * MEASURE_INTERVAL_MS * 1000,
     SILENCE_MIN_MS = 5 * MEASURE_INTERVAL_MS,
+    DISTANT_MIN_US = 2000, /* below this, a round trip is mostly scheduling */
     FLUSH_STALL_US = 10 * 1000 * 1000,
     FLUSH_STALL_SYNCS = 20,
     FIGURE_MAX_US = 1000 * 1000 * 1000,
@@ -233,10 +235,12 @@ void node_measure_matrix(const struct node *node, struct placement_matrix *ret_m
         const struct membership_member *member = &config->members[i];
         /* The priority is published by a command, so only the applied membership has it. */
         const struct membership_member *applied = membership_by_id(&node->membership, member->id);
+        const char *zone = applied ? applied->zone : NULL;
         m->members[i] = (struct placement_member){
             .id = member->id,
             .votes = member->roles & RAFT_VOTER,
             .priority = applied ? applied->leader_priority : 0,
+            .zone = zone && zone[0] ? checksum(slice_of(zone, strlen(zone)), 0) : 0,
             .is_in_maintenance = member->is_in_maintenance,
             .source = is_old(node, member->id) ? PLACEMENT_OLD : PLACEMENT_SILENT,
         };
@@ -315,6 +319,23 @@ static void schedule(struct node *node)
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
 
+/* A commit offer saves a round trip, but makes reads wait for a journal write at either end. */
+static void distances_update(struct node *node)
+{
+    struct node_measure *s = node->measure;
+    if (machine_state(node->machine)->feature_level < MACHINE_LEVEL_OFFERS)
+        return;
+    uint32_t peak_us;
+    uint64_t min_us = max_u64(percentile_us(s->writes_us, &peak_us), DISTANT_MIN_US);
+    for (const struct link *link = s->links; link < s->links + RAFT_MEMBERS_MAX; link++) {
+        if (link->id == 0)
+            continue;
+        uint32_t us = least_us(link);
+        raft_set_distant(node->raft, link->id,
+                         us != UNANSWERED && us > max_u64(min_us, link->report.disk_us));
+    }
+}
+
 static void on_timer(void *owner)
 {
     struct node *node = owner;
@@ -326,6 +347,7 @@ static void on_timer(void *owner)
     s->sampled_end_us = disk.ended_us;
     s->lags_us[s->seq % MEASURE_SAMPLES] = figure_of(now_us - min_u64(now_us, 1000 * s->due_ms));
     links_follow_config(node);
+    distances_update(node);
     node_measure_ping(node);
     schedule(node);
 }

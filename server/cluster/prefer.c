@@ -305,7 +305,7 @@ static void wait_begin(struct node *node, enum placement_cause cause)
     struct node_last_move *move = node_measure_last_move(node);
     uint64_t now_ms = io_now_ms(node->io);
     uint64_t last_ms = now_ms < move->until_ms + WAIT_FORGOTTEN_MS ? move->wait_ms : 0;
-    if (cause == PLACEMENT_PRIORITY && last_ms == 0)
+    if ((cause == PLACEMENT_PRIORITY || cause == PLACEMENT_ZONE) && last_ms == 0)
         return;
     uint64_t wait_ms = min_u64(max_u64(2 * last_ms, WAIT_MIN_MS), WAIT_MAX_MS);
     *move = (struct node_last_move){ .serial = move->serial + 1,
@@ -341,6 +341,9 @@ static void announce(struct node *node, const struct check *c, enum placement_ca
     else if (cause == PLACEMENT_MAINTENANCE)
         LOG_INFOF("transferring leadership, because this member is in maintenance",
                   LOG_MEMBER(node, to->id), why);
+    else if (cause == PLACEMENT_ZONE)
+        LOG_INFOF("transferring leadership to a zone with more voters", LOG_MEMBER(node, to->id),
+                  why);
     else if (cause == PLACEMENT_REACH)
         LOG_WARNF("transferring leadership, because a link of this member is broken",
                   LOG_MEMBER(node, to->id), why,

@@ -2,11 +2,11 @@
  *
  * A request moves through these lists:
  * - queued: it has just arrived, or must be retried.
- * - confirming: the leader is confirming its leadership, in one round for all queued requests.
- *   While the clock is loading, the round ends with a job that looks up their leases in the store,
- *   so that renewals need not wait for the whole load.
- * - unapplied: the leader has not applied the request's read index. The round itself never waits
- *   for that, because its confirmation would be stale by then.
+ * - confirming: the leader is confirming its leadership, as for a read (raft/read_index.c).
+ * - confirmed: it is about to be served. While the clock is loading, a job looks up these leases in
+ *   the store, so that renewals need not wait for the whole load.
+ * - unapplied: the leader has not applied an entry that may affect the request. It then starts
+ *   over, because its confirmation would be stale by then.
  * - blocked: on the leader, the request waits for the clock to start, for an expired lease to be
  *   revoked, or for a checkpoint to be cleared. It then starts over, since this node may have lost
  *   leadership in the meantime.
@@ -22,30 +22,34 @@
 #include "proto/pb_arena.h"
 #include "server/keyspace/lease.h"
 #include "server/lease/expiry.h"
+#include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/suspension.h"
 #include "server/node/replica/write_policy.h"
 
-enum { APPLY_RETRY_MS = 100, REVOKE_BYTES_MAX = 1 << 20 };
+enum {
+    APPLY_RETRY_MS = 100,
+    REVOKE_BYTES_MAX = 1 << 20,
+    EAGER_SCAN_MAX = 4096, /* unapplied entries that are worth scanning in every turn */
+};
 
 /* Requests by stage. All lists except by_age use lease_rpc.link. */
 struct node_lease_rpcs {
-    struct node *node;
     struct map by_context;
     struct hash_seed seed;
     uint64_t next_context;
     size_t remote_count;
     struct list queued;
-    struct list confirming;
+    /* Each holds the requests of one requester, by round. The first is for those without one. */
+    struct list confirming[RAFT_MEMBERS_MAX];
+    struct list confirmed;
     struct list unapplied;
     uint64_t retry_index; /* retry `unapplied` once this is applied, */
     uint64_t retry_ms;    /* or at this time */
     struct list blocked;
     struct list sent;
     struct list by_age;
-    struct read read; /* confirms our leadership */
-    bool is_reading;
-    uint64_t round_start_ms;
+    bool is_looking_up;
     uint64_t leader;                    /* to which the `sent` requests went */
     uint64_t generation;                /* of the clock, when `blocked` was last retried */
     enum lease_clock_state clock_state; /* as of the last turn */
@@ -60,7 +64,7 @@ struct lookup_item {
     struct keyspace_lease lease;
 };
 
-/* The job that looks up the leases of one round. The requests may time out while it runs. */
+/* The job that looks up the leases of the confirmed requests, which may time out while it runs. */
 struct lease_lookup {
     struct io_job job;
     struct node *node;
@@ -142,16 +146,42 @@ static void on_timer(void *owner)
     timer_rearm(node);
 }
 
+static void rpc_begin(struct node *node, struct lease_rpc *rpc, uint64_t requester, uint64_t term)
+{
+    struct node_lease_rpcs *a = node->lease_rpcs;
+    enum etcd_error error = ETCD_OK;
+    rpc->result = (struct lease_result){ 0 };
+    rpc->context = a->next_context++;
+    rpc->requester = requester;
+    rpc->term = term;
+    rpc->index = 0;
+    rpc->has_waited = false;
+    if (node->has_failed || node->is_draining)
+        error = ETCD_E_STOPPED;
+    else if (node_is_read_only(node))
+        error = node->options.start.kind == START_FORK ? ETCD_E_FORK : ETCD_E_STANDBY;
+    else if (!map_put(&a->by_context, rpc->context, rpc))
+        error = ETCD_E_TOO_MANY_REQUESTS;
+    if (error != ETCD_OK) {
+        rpc->done(rpc, error);
+        return;
+    }
+    rpc->deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
+    bool is_first = list_is_empty(&a->by_age);
+    list_init(&rpc->link);
+    list_init(&rpc->age);
+    list_push_back(&a->queued, &rpc->link);
+    list_push_back(&a->by_age, &rpc->age);
+    lease_pin(node, rpc);
+    if (is_first)
+        timer_rearm(node);
+}
+
 /* ---- on the leader ---- */
 
-/* Serves a request after a confirmed round. This node may have lost leadership since. */
 static void rpc_serve(struct node *node, struct lease_rpc *rpc)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
-    if (node->status.role != RAFT_LEADER) {
-        stage_set(rpc, &a->queued);
-        return;
-    }
     lease_pin(node, rpc);
     struct lease_entry *e = node_lease_find(node, rpc->id);
     bool is_running = node_lease_clock_state(node) == LEASE_CLOCK_RUNNING;
@@ -174,19 +204,19 @@ static void rpc_serve(struct node *node, struct lease_rpc *rpc)
 /* Another leader may have been elected since the round confirmed us. A new leader extends every
  * lease by one election timeout, so a round is only valid for that long, and not into a
  * suspension or a fence. */
-static bool round_is_stale(const struct node *node)
+static bool round_is_stale(const struct node *node, const struct lease_rpc *rpc)
 {
-    return io_now_ms(node->io) - node->lease_rpcs->round_start_ms >
-               node->options.election_timeout_ms ||
+    return node->status.role != RAFT_LEADER || rpc->term != node->status.term ||
+           io_now_ms(node->io) - rpc->round_ms > node->options.election_timeout_ms ||
            node_is_suspended(node) || node_is_fenced(node);
 }
 
-/* Retries the requests that the round neither completed nor blocked. */
-static void round_end(struct node *node)
+/* Retries the requests that the lookup neither completed nor blocked. */
+static void lookup_end(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
-    a->is_reading = false;
-    list_splice_back(&a->queued, &a->confirming);
+    a->is_looking_up = false;
+    list_splice_back(&a->queued, &a->confirmed);
     bool is_stopping = node->is_draining || node->is_closing || node->has_failed;
     if (!is_stopping && !list_is_empty(&a->queued))
         node_want_turn_in(node, 1);
@@ -229,23 +259,24 @@ static void lookup_done(struct io_job *job)
     struct node *node = lookup->node;
     kv_view_close(lookup->view);
     work_end(&node->work, WORK_JOB);
-    bool is_valid = lookup->err == KEYSPACE_OK && !node->has_failed && !round_is_stale(node) &&
-                    lookup->term == node->status.term &&
+    bool is_valid = lookup->err == KEYSPACE_OK && !node->has_failed &&
                     node_lease_clock_state(node) == LEASE_CLOCK_LOADING;
     for (size_t i = 0; is_valid && i < lookup->count; i++) {
         struct lease_rpc *rpc = map_get(&node->lease_rpcs->by_context, lookup->items[i].context);
-        if (rpc && lookup->items[i].is_damaged)
+        if (!rpc || rpc->term != lookup->term || round_is_stale(node, rpc))
+            continue;
+        if (lookup->items[i].is_damaged)
             rpc_finish(node, rpc, node_read_error(node, NULL, KV_E_CORRUPT));
-        else if (rpc)
+        else
             rpc_serve_from_store(node, rpc, &lookup->items[i]);
     }
     free(lookup);
-    round_end(node);
+    lookup_end(node);
 }
 
 static void lookup_begin(struct node *node)
 {
-    struct list *rpcs = &node->lease_rpcs->confirming;
+    struct list *rpcs = &node->lease_rpcs->confirmed;
     size_t count = 0;
     for (struct list *at = rpcs->next; at != rpcs; at = at->next)
         count++;
@@ -253,12 +284,13 @@ static void lookup_begin(struct node *node)
     struct keyspace_read read;
     if (!lookup || keyspace_read_begin(node->keyspace, NULL, &read) != KEYSPACE_READ_OK) {
         free(lookup);
-        round_end(node);
+        lookup_end(node);
         return;
     }
     lookup->view = read.view;
     lookup->node = node;
     lookup->term = node->status.term;
+    node->lease_rpcs->is_looking_up = true;
     for (struct list *at = rpcs->next; at != rpcs; at = at->next) {
         const struct lease_rpc *rpc = LIST_ENTRY(at, struct lease_rpc, link);
         lookup->items[lookup->count++] =
@@ -267,8 +299,8 @@ static void lookup_begin(struct node *node)
     node_job_begin(node, &lookup->job, lookup_run, lookup_done);
 }
 
-/* Permission to revoke a lease is checked during apply. Until then, only trust revocations by its
- * owner or root; otherwise any user could delay its renewals. */
+/* Permission to revoke a lease is checked during apply. A renewal waits once for any revocation,
+ * but longer only for one by the owner or root; otherwise any user could make the lease expire. */
 static bool is_trusted_revoke(struct node *node, const struct entry_header *header, int64_t id)
 {
     const struct lease_entry *e = node_lease_find(node, id);
@@ -300,7 +332,8 @@ static bool revoked_remove(struct node *node, struct map *leases, const struct r
     bool is_read = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
     for (size_t i = 0; is_read && i < command->lease_revoke->n_ids; i++) {
         int64_t id = command->lease_revoke->ids[i];
-        if (map_get(leases, (uint64_t)id) && is_trusted_revoke(node, &header, id))
+        const struct lease_rpc *rpc = map_get(leases, (uint64_t)id);
+        if (rpc && (!rpc->has_waited || is_trusted_revoke(node, &header, id)))
             map_remove(leases, (uint64_t)id);
     }
     bool is_other_alarm = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_ALARM &&
@@ -309,23 +342,27 @@ static bool revoked_remove(struct node *node, struct map *leases, const struct r
     return is_read || is_other_alarm;
 }
 
-/* Collects the live leases whose renewals have already waited for apply, and that no unapplied
- * entry revokes. An apply backlog must not make them expire. Returns false if the map is
- * unusable. */
-static bool renewable_find(struct node *node, uint64_t applied_index, struct map *leases)
+/* Collects the live leases that no unapplied entry revokes, among the renewals that have, or have
+ * not, waited for apply. Neither writes in flight nor an apply backlog must hold those up. Returns
+ * false if the map is unusable. */
+static bool renewable_find(struct node *node, uint64_t applied_index, bool has_waited,
+                           struct map *leases)
 {
-    struct list *rpcs = &node->lease_rpcs->confirming;
+    struct list *rpcs = &node->lease_rpcs->confirmed;
     uint64_t last = 0;
     if (node_lease_clock_state(node) != LEASE_CLOCK_RUNNING)
         return false;
     for (struct list *at = rpcs->next; at != rpcs; at = at->next) {
         struct lease_rpc *rpc = LIST_ENTRY(at, struct lease_rpc, link);
-        if (!rpc->renews || rpc->index <= applied_index || !node_lease_find(node, rpc->id))
+        if (!rpc->renews || rpc->has_waited != has_waited || rpc->index <= applied_index ||
+            !node_lease_find(node, rpc->id))
             continue;
         if (!map_get(leases, (uint64_t)rpc->id) && !map_put(leases, (uint64_t)rpc->id, rpc))
             return false;
         last = rpc->index > last ? rpc->index : last;
     }
+    if (!has_waited && last > applied_index + EAGER_SCAN_MAX)
+        return false;
     for (uint64_t index = applied_index + 1; index <= last; index++) {
         if (!revoked_remove(node, leases, raft_entry_at(node->raft, index)))
             return false;
@@ -334,59 +371,108 @@ static bool renewable_find(struct node *node, uint64_t applied_index, struct map
 }
 
 /* Moves the requests that cannot be served from the applied state to `unapplied`. */
-static void defer_unapplied(struct node *node, uint64_t read_index)
+static void defer_unapplied(struct node *node, bool has_waited)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     uint64_t applied_index = machine_newest(node->machine)->applied.index;
     struct map renewable;
     map_init(&renewable, a->seed, a->by_context.count);
-    bool may_renew = renewable_find(node, applied_index, &renewable);
-    for (struct list *at = a->confirming.next, *next; at != &a->confirming; at = next) {
+    bool may_renew = renewable_find(node, applied_index, has_waited, &renewable);
+    for (struct list *at = a->confirmed.next, *next; at != &a->confirmed; at = next) {
         struct lease_rpc *rpc = LIST_ENTRY(at, struct lease_rpc, link);
-        bool is_retry = rpc->index != 0;
         next = at->next;
-        rpc->index = is_retry ? rpc->index : read_index;
-        if (rpc->index <= applied_index ||
-            (may_renew && is_retry && rpc->renews && map_get(&renewable, (uint64_t)rpc->id)))
+        if (rpc->has_waited != has_waited || rpc->index <= applied_index ||
+            (may_renew && rpc->renews && map_get(&renewable, (uint64_t)rpc->id)))
             continue;
         if (list_is_empty(&a->unapplied)) {
-            a->retry_index = read_index;
+            a->retry_index = rpc->index;
             a->retry_ms = io_now_ms(node->io) + APPLY_RETRY_MS;
         }
+        /* An entry that is only offered has had no chance to be applied. */
+        rpc->has_waited = rpc->index <= raft_commit_index(node->raft);
         stage_set(rpc, &a->unapplied);
     }
     map_done(&renewable);
-    timer_rearm(node);
 }
 
-static void on_confirmed(struct read *read, enum etcd_error error)
+static struct lease_rpc *first_of(const struct list *stage)
 {
-    struct node_lease_rpcs *a = LIST_ENTRY(read, struct node_lease_rpcs, read);
-    struct node *node = a->node;
-    bool is_confirmed = error == ETCD_OK && !round_is_stale(node);
-    if (is_confirmed)
-        defer_unapplied(node, read->index);
-    if (is_confirmed && node_lease_clock_state(node) == LEASE_CLOCK_LOADING) {
-        lookup_begin(node);
-        return;
+    return list_is_empty(stage) ? NULL : LIST_ENTRY(stage->next, struct lease_rpc, link);
+}
+
+/* Members that were replaced in this term may have taken all lists. A request then does without its
+ * requester's confirmation. */
+static struct list *confirming_of(struct node_lease_rpcs *a, struct lease_rpc *rpc)
+{
+    struct list *unused = NULL;
+    for (size_t i = 1; i < RAFT_MEMBERS_MAX && rpc->requester != 0; i++) {
+        const struct lease_rpc *first = first_of(&a->confirming[i]);
+        if (!first)
+            unused = &a->confirming[i];
+        else if (first->requester == rpc->requester)
+            return &a->confirming[i];
     }
-    while (is_confirmed && !list_is_empty(&a->confirming))
-        rpc_serve(node, LIST_ENTRY(a->confirming.next, struct lease_rpc, link));
-    round_end(node);
+    if (unused)
+        return unused;
+    rpc->requester = 0;
+    return &a->confirming[0];
 }
 
 static void confirm_begin(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
-    if (a->is_reading || list_is_empty(&a->queued) || node_is_suspended(node))
+    bool needs_round = false;
+    for (struct lease_rpc *rpc; (rpc = first_of(&a->queued));) {
+        if (rpc->term != node->status.term) {
+            rpc->term = node->status.term;
+            rpc->requester = rpc->index = 0;
+            rpc->has_waited = false;
+        }
+        if (rpc->index == 0)
+            rpc->index = raft_acknowledged_index(node->raft);
+        rpc->round = raft_next_round(node->raft);
+        rpc->round_ms = io_now_ms(node->io);
+        stage_set(rpc, confirming_of(a, rpc));
+        needs_round = needs_round || raft_confirmed_round(node->raft, rpc->requester) < rpc->round;
+    }
+    if (needs_round)
+        node_step(node, &(struct raft_event){ .type = RAFT_EV_CONFIRM });
+}
+
+static void confirm_advance(struct node *node, struct list *confirming)
+{
+    struct lease_rpc *rpc = first_of(confirming);
+    uint64_t round = rpc ? raft_confirmed_round(node->raft, rpc->requester) : 0;
+    for (; rpc; rpc = first_of(confirming)) {
+        if (round_is_stale(node, rpc)) {
+            stage_set(rpc, &node->lease_rpcs->queued);
+            node_want_turn(node);
+        } else if (rpc->round <= round) {
+            stage_set(rpc, &node->lease_rpcs->confirmed);
+        } else {
+            return;
+        }
+    }
+}
+
+static void serve_confirmed(struct node *node)
+{
+    struct node_lease_rpcs *a = node->lease_rpcs;
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++)
+        confirm_advance(node, &a->confirming[i]);
+    if (list_is_empty(&a->confirmed))
         return;
-    list_splice_back(&a->confirming, &a->queued);
-    a->is_reading = true;
-    a->round_start_ms = io_now_ms(node->io);
-    a->read.done = on_confirmed;
-    a->read.skips_apply = true;
-    node_read(node, &a->read);
-    node_want_turn(node); /* the ReadIndex is sent at the end of the turn */
+    defer_unapplied(node, true);
+    defer_unapplied(node, false);
+    timer_rearm(node);
+    if (!list_is_empty(&a->confirmed) && node_lease_clock_state(node) == LEASE_CLOCK_LOADING) {
+        lookup_begin(node);
+        return;
+    }
+    for (struct lease_rpc *rpc; (rpc = first_of(&a->confirmed));)
+        rpc_serve(node, rpc);
+    if (!list_is_empty(&a->queued))
+        node_want_turn(node);
 }
 
 /* ---- forwarding ---- */
@@ -396,7 +482,7 @@ static void send_queued(struct node *node)
     struct node_lease_rpcs *a = node->lease_rpcs;
     while (!list_is_empty(&a->queued)) {
         struct lease_rpc *rpc = LIST_ENTRY(a->queued.next, struct lease_rpc, link);
-        struct peer_lease_rpc out = { rpc->context, rpc->id, rpc->renews };
+        struct peer_lease_rpc out = { rpc->context, rpc->id, rpc->renews, node->status.term };
         if (!peer_net_send_lease_rpc(node->peers, node->status.leader, &out))
             return; /* retried in the next turn with a link */
         stage_set(rpc, &a->sent);
@@ -408,10 +494,10 @@ static void on_peer_response(void *owner, uint64_t member,
 {
     struct node *node = owner;
     struct lease_rpc *rpc = map_get(&node->lease_rpcs->by_context, response->context);
-    (void)member; /* the sender was the leader when it responded */
-    if (!rpc)
+    if (!rpc || node->status.role == RAFT_LEADER)
         return;
-    if (response->refused) {
+    /* Our request has vouched for the sender, but may have been delayed until it was deposed. */
+    if (response->refused || member != node->status.leader) {
         stage_set(rpc, &node->lease_rpcs->queued);
         node_want_turn_in(node, 1);
         return;
@@ -455,37 +541,14 @@ static void on_peer_request(void *owner, uint64_t member, const struct peer_leas
     remote->rpc.id = rpc->id;
     remote->rpc.renews = rpc->renews;
     remote->rpc.done = remote_done;
-    node_lease_rpc(node, &remote->rpc);
+    rpc_begin(node, &remote->rpc, member, rpc->term);
 }
 
 /* ---- on every member ---- */
 
 void node_lease_rpc(struct node *node, struct lease_rpc *rpc)
 {
-    struct node_lease_rpcs *a = node->lease_rpcs;
-    enum etcd_error error = ETCD_OK;
-    rpc->result = (struct lease_result){ 0 };
-    rpc->context = a->next_context++;
-    rpc->index = 0;
-    if (node->has_failed || node->is_draining)
-        error = ETCD_E_STOPPED;
-    else if (node_is_read_only(node))
-        error = node->options.start.kind == START_FORK ? ETCD_E_FORK : ETCD_E_STANDBY;
-    else if (!map_put(&a->by_context, rpc->context, rpc))
-        error = ETCD_E_TOO_MANY_REQUESTS;
-    if (error != ETCD_OK) {
-        rpc->done(rpc, error);
-        return;
-    }
-    rpc->deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
-    bool is_first = list_is_empty(&a->by_age);
-    list_init(&rpc->link);
-    list_init(&rpc->age);
-    list_push_back(&a->queued, &rpc->link);
-    list_push_back(&a->by_age, &rpc->age);
-    lease_pin(node, rpc);
-    if (is_first)
-        timer_rearm(node);
+    rpc_begin(node, rpc, 0, 0);
 }
 
 /* Pins the leases of renewals that arrived before the clock started. */
@@ -527,9 +590,11 @@ static void rpcs_on_turn(struct node *node)
     if (leader != a->leader || !is_up)
         list_splice_back(&a->queued, &a->sent);
     a->leader = leader;
-    if (leads)
+    if (leads && !node->is_draining && !node_is_suspended(node))
         confirm_begin(node);
-    else if (is_up)
+    if (!a->is_looking_up)
+        serve_confirmed(node);
+    if (is_up)
         send_queued(node);
 }
 
@@ -539,14 +604,15 @@ static bool rpcs_open(struct node *node)
     node->lease_rpcs = a;
     if (!a)
         return false;
-    a->node = node;
     a->seed = hash_seed_random(node->io);
     size_t count_max = node->options.requests_max;
     map_init(&a->by_context, a->seed, (RAFT_MEMBERS_MAX + 1) * count_max);
     /* Start at random, so that a response meant for an earlier process cannot match a request. */
     a->next_context = node->io->ops->random(node->io) / 2 + 1;
     list_init(&a->queued);
-    list_init(&a->confirming);
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++)
+        list_init(&a->confirming[i]);
+    list_init(&a->confirmed);
     list_init(&a->unapplied);
     list_init(&a->blocked);
     list_init(&a->sent);

@@ -1,7 +1,7 @@
 /* rpc.h: client requests to the lease clock, which runs only on the leader.
  *
  * Any member accepts a request and forwards it. The leader responds to a renewal only after a
- * quorum has confirmed its leadership since the request arrived; otherwise a deposed leader could
+ * quorum has confirmed its leadership since the request began; otherwise a deposed leader could
  * promise time that its successor does not honour. See expiry.c for the clock itself.
  *
  * Owner:    the caller embeds the struct and keeps it until `done` has run.
@@ -33,7 +33,12 @@ struct lease_rpc {
     struct list age;  /* in by_age, oldest first */
     uint64_t context;
     uint64_t deadline_ms;
-    uint64_t index; /* read index of its first round; 0: none yet */
+    uint64_t requester; /* the member that forwarded it in `term`; 0: none */
+    uint64_t term;      /* to which `requester` and the fields below refer */
+    uint64_t index;     /* the acknowledged index when it first waited for a round; 0: not yet */
+    uint64_t round;     /* the heartbeat round that it waits for, */
+    uint64_t round_ms;  /* and since when */
+    bool has_waited;    /* for apply */
 };
 
 /* A request cannot be cancelled. It occupies the link and the leader until it completes, so the

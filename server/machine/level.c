@@ -2,7 +2,7 @@
 
 uint32_t machine_level_max(void)
 {
-    return MACHINE_LEVEL_BACKGROUND_REVOKE;
+    return MACHINE_LEVEL_OFFERS;
 }
 
 uint32_t machine_level_needed(Holdfastpb__Command__CommandCase command)

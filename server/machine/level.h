@@ -18,6 +18,9 @@
  * that it can become a background delete (server/keyspace/background_delete.h). */
 enum { MACHINE_LEVEL_BACKGROUND_REVOKE = 2 };
 
+/* From this level on, a leader makes commit offers (raft/offer.c). */
+enum { MACHINE_LEVEL_OFFERS = 3 };
+
 uint32_t machine_level_max(void);
 
 /* Returns the lowest level at which a known command may be proposed and applied. */

@@ -3,7 +3,9 @@
  *   2. the leader serves as many members of fully connected majorities as any voter could, and is
  *      in maintenance only if no other does;
  *   3. it is not demonstrably slower than the fastest of those voters;
- *   4. among the remaining ones, it reaches the most members, and then has the highest priority.
+ *   4. among the remaining ones, it reaches the most members, and then has the highest priority;
+ *   5. all else being equal, its zone lacks at most one voter for a quorum, so that a distant
+ *      member's requests take one round trip (raft/offer.c).
  *
  * A plain count of the members reached would not do for step 2. Of five members with A-B, C-D and
  * C-E cut, both A and D reach four, but A leaves out B, which forms a majority with D and E. */
@@ -11,10 +13,12 @@
 
 #include "base/number.h"
 
+enum { ZONE_DISTANCE_MIN_US = 10 * 1000 }; /* a shorter round trip is not worth a transfer */
+
 const char *placement_cause_name(enum placement_cause cause)
 {
-    static const char *const names[PLACEMENT_CAUSES] = { "none",  "disk",     "link",
-                                                         "reach", "priority", "maintenance" };
+    static const char *const names[PLACEMENT_CAUSES] = { "none",     "disk",        "link", "reach",
+                                                         "priority", "maintenance", "zone" };
     return names[cause];
 }
 
@@ -140,6 +144,14 @@ static uint64_t commit_us(const struct placement_matrix *m, uint32_t leader,
     return max_u64(acks_us[leader], nth_lowest(acks_us, set, majority_of(m)));
 }
 
+static uint32_t zone_of(const struct placement_matrix *m, uint32_t member)
+{
+    uint32_t set = 1u << member;
+    for (uint32_t i = 0; i < m->count && m->members[member].zone != 0; i++)
+        set |= (uint32_t)(m->members[i].zone == m->members[member].zone) << i;
+    return set;
+}
+
 static bool has_old_voter(const struct placement_matrix *m)
 {
     for (uint32_t i = 0; i < m->count; i++)
@@ -169,6 +181,8 @@ static void score_all(const struct placement_matrix *m, struct placement_score *
         scores[i].reached = size_of(reached_by(m, i));
         scores[i].commit_us = commit_us(m, i, PLACEMENT_NONE);
         scores[i].link_us = quorum_link_us(m, i);
+        scores[i].has_peers =
+            size_of(zone_of(m, i) & working & reached_by(m, i)) + 1 >= majority_of(m);
     }
 }
 
@@ -285,8 +299,12 @@ static enum placement_cause cause_of(const struct placement_matrix *m,
     enum placement_cause slowness = slowness_of(m, scores, leader, candidate, load_us);
     if (slowness != PLACEMENT_NONE)
         return slowness;
-    if (rank_of(m, scores, candidate) <= rank_of(m, scores, leader))
+    if (rank_of(m, scores, candidate) < rank_of(m, scores, leader))
         return PLACEMENT_NONE;
+    bool is_distant = m->rtt_us[leader][candidate] >= load_us + ZONE_DISTANCE_MIN_US;
+    if (rank_of(m, scores, candidate) == rank_of(m, scores, leader))
+        return is_distant && theirs->has_peers && !ours->has_peers ? PLACEMENT_ZONE
+                                                                   : PLACEMENT_NONE;
     return theirs->reached > ours->reached ? PLACEMENT_REACH : PLACEMENT_PRIORITY;
 }
 

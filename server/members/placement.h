@@ -27,6 +27,7 @@ struct placement_member {
     uint64_t id;
     bool votes;
     uint32_t priority;
+    uint64_t zone; /* a hash of its --zone; 0: it has none */
     bool is_in_maintenance;
     enum placement_source source;
     uint32_t disk_us;      /* time per journal write; 0: unknown */
@@ -52,10 +53,11 @@ enum placement_cause {
     PLACEMENT_REACH, /* a broken link */
     PLACEMENT_PRIORITY,
     PLACEMENT_MAINTENANCE,
+    PLACEMENT_ZONE, /* too few other voters are nearby */
     PLACEMENT_CAUSES,
 };
 
-/* Returns "none", "disk", "link", "reach", "priority" or "maintenance". */
+/* Returns "none", "disk", "link", "reach", "priority", "maintenance" or "zone". */
 const char *placement_cause_name(enum placement_cause cause);
 
 /* Whether `us` is demonstrably slower than `than_us`. */
@@ -75,6 +77,7 @@ struct placement_score {
     uint32_t reached;   /* all members that it reaches, including itself */
     uint64_t commit_us; /* until it and a quorum have a write on disk */
     uint32_t link_us;   /* its round trip to a quorum */
+    bool has_peers;     /* its zone and any one other voter are a quorum */
     bool is_hung;       /* its disk, while a quorum could work without it */
 };
 

@@ -356,6 +356,7 @@ struct node_status {
     uint64_t member_id;
     struct raft_status raft;
     uint64_t commit_index;
+    uint64_t acknowledged_index; /* raft_acknowledged_index */
     uint64_t applied_index;
     uint64_t last_index;
     uint64_t db_bytes;

@@ -151,6 +151,7 @@ struct node_status node_status(const struct node *node)
         .member_id = node->record.member_id,
         .raft = node->status,
         .commit_index = raft_commit_index(node->raft),
+        .acknowledged_index = raft_acknowledged_index(node->raft),
         .applied_index = machine_state(node->machine)->applied.index,
         .last_index = raft_last_pos(node->raft).index,
         .db_bytes = node_used_bytes(node) + (usage.file_bytes - usage.in_use_bytes),

@@ -458,7 +458,7 @@ static void seeds_raft(fuzz_seed_fn *add, void *owner)
     const struct raft_msg messages[] = {
         { .type = RAFT_MSG_VOTE, .term = 3, .vote = { .pre_vote = true, .last = { 2, 4 } } },
         { .type = RAFT_MSG_VOTE, .term = 3, .vote = { .last = { 2, 4 } } },
-        { .type = RAFT_MSG_APPEND, .term = 3, .append = { { 2, 4 }, 4, entries.entries, 3 } },
+        { .type = RAFT_MSG_APPEND, .term = 3, .append = { { 2, 4 }, 4, 6, entries.entries, 3 } },
         { .type = RAFT_MSG_HEARTBEAT, .term = 3, .heartbeat = { 5, 1, 1, { 4, 44 } } },
         { .type = RAFT_MSG_READ_INDEX, .term = 3, .read_index = { 9 } },
         { .type = RAFT_MSG_READ_INDEX_RESULT, .term = 3, .read_index_result = { 9, 5, false } },
@@ -491,9 +491,9 @@ static void seed_configs(fuzz_seed_fn *add, void *owner)
 {
     struct raft_entry entry = config_entry((struct raft_pos){ 3, 5 });
     const struct raft_msg messages[] = {
-        { .type = RAFT_MSG_APPEND, .term = 3, .append = { { 2, 4 }, 5, &entry, 1, NULL, 0 } },
+        { .type = RAFT_MSG_APPEND, .term = 3, .append = { { 2, 4 }, 5, 0, &entry, 1 } },
         { .type = RAFT_MSG_VOTE, .term = 4, .vote = { .transfer = true, .last = { 3, 5 } } },
-        { .type = RAFT_MSG_APPEND, .term = 4, .append = { { 2, 4 }, 4, NULL, 0, NULL, 0 } },
+        { .type = RAFT_MSG_APPEND, .term = 4, .append = { { 2, 4 }, 4 } },
     };
     fuzz_put_u8(&writer, CORE_START_LEARNERS);
     for (size_t i = 0; i < sizeof messages / sizeof messages[0]; i++)
@@ -510,7 +510,7 @@ static void seed_repair(fuzz_seed_fn *add, void *owner)
         { .type = RAFT_MSG_HEARTBEAT,
           .term = 3,
           .heartbeat = { .commit = 4, .round = 1, .last_index = 4, .repair_id = 9 } },
-        { .type = RAFT_MSG_APPEND, .term = 3, .append = { { 2, 4 }, 4, NULL, 0, NULL, 0 } },
+        { .type = RAFT_MSG_APPEND, .term = 3, .append = { { 2, 4 }, 4 } },
         { .type = RAFT_MSG_HEARTBEAT_RESULT,
           .term = 3,
           .heartbeat_result = { .round = 1, .window_free_bytes = 9, .repair_id = 9 } },
@@ -566,7 +566,7 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
     put_frame(peer_encode_rpc_request(&(struct peer_rpc_request){ 1, bytes }, FRAME_BYTES_MAX));
     put_frame(peer_encode_rpc_response(&(struct peer_rpc_response){ 1, bytes, 1, bytes },
                                        FRAME_BYTES_MAX));
-    put_frame(peer_encode_lease_rpc(&(struct peer_lease_rpc){ 1, 1, true }));
+    put_frame(peer_encode_lease_rpc(&(struct peer_lease_rpc){ 1, 1, true, 1 }));
     put_frame(peer_encode_timed_ping(&(struct peer_ping){ .seq = 1, .link_count = 2 }));
     put_frame(peer_encode_lease_response(&(struct peer_lease_response){ 1, false, true, 2, 1 }));
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));

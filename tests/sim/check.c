@@ -89,11 +89,23 @@ static void check_completeness(struct sim_host *h, const struct node_debug_state
     }
 }
 
+/* R2. No member has applied, in this term, what its leader does not count as acknowledged. */
+static void check_acknowledged(struct sim_host *h, const struct node_debug_state *node)
+{
+    const struct check_timeline *timeline = check_timeline_of(h->sim->check, node->status.term);
+    uint64_t index = timeline->log_count;
+    if (index > raft_acknowledged_index(node->raft) &&
+        timeline->log[index - 1].by == node->status.term)
+        sim_fail(h->sim, "entry %" PRIu64 " was applied, but a read at %s would not wait for it",
+                 index, h->name);
+}
+
 static void check_leader(struct sim_host *h, const struct node_debug_state *node)
 {
     struct sim_check *check = h->sim->check;
     uint64_t term = node->status.term;
     uintptr_t known = (uintptr_t)map_get(&check->leaders, term);
+    check_acknowledged(h, node);
     if (known == 0) {
         ASSERT(map_put(&check->leaders, term, (void *)((uintptr_t)h->index + 1)));
         check_completeness(h, node);

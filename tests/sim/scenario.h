@@ -19,6 +19,7 @@ struct scenario {
 
 extern const struct scenario scenarios_of_writes[];
 extern const struct scenario scenarios_of_reads[];
+extern const struct scenario scenarios_of_round_trips[];
 extern const struct scenario scenarios_of_elections[];
 extern const struct scenario scenarios_of_placement[];
 extern const struct scenario scenarios_of_disks[];
@@ -60,7 +61,8 @@ extern const struct scenario scenarios_of_restores[];    /* likewise */
 enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what);
 enum etcd_error scenario_change_both(struct scenario_run *s, uint32_t node,
                                      struct member_change what, struct member_change also);
-extern const struct scenario scenarios_of_sites[]; /* with a witness */
+extern const struct scenario scenarios_of_sites[];            /* with a witness */
+extern const struct scenario scenarios_of_site_round_trips[]; /* likewise */
 
 /* Adds the users root and guest, and enables authentication. */
 void scenario_enable_auth(struct scenario_run *s);

@@ -288,6 +288,8 @@ enum raft_err cluster_feed(struct cluster *c, uint64_t id, struct raft_event eve
     ASSERT(n->is_up);
     struct raft_ready ready;
     event.now_ms = c->now_ms;
+    for (uint32_t i = 0; i < c->options.node_count; i++)
+        raft_set_distant(n->raft, c->nodes[i].id, c->options.distant >> i & 1);
     enum raft_err err = raft_step(n->raft, &event, &ready);
     c->steps++;
     n->deadline_ms = ready.deadline_ms;

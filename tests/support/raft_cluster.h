@@ -41,6 +41,7 @@ struct cluster_options {
     bool has_witness;        /* in the initial configuration */
     uint32_t witness_max_ms; /* each way */
     bool stays_joint;        /* leaders do not leave a joint configuration automatically */
+    unsigned distant;        /* the set of nodes that get commit offers */
     bool traces_heartbeats;
     struct raft_options core; /* id and seed are filled in */
 };

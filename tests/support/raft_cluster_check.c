@@ -87,8 +87,8 @@ static void check_leader(struct cluster *c, struct cluster_node *n,
     *leader = n->id;
     c->elections++;
     for (uint64_t i = n->disk.log_start + 1; i <= c->committed_count; i++) {
-        /* The witness may respond so late that a later term has committed entries. */
-        if (raft_witness_half(n->raft) && c->applied_in_term[i] > status->term)
+        /* A vote may arrive so late that a later term has committed entries. */
+        if (c->applied_in_term[i] > status->term)
             break;
         if (raft_term_at(n->raft, i) != c->committed_log[i].pos.term)
             cluster_fail(c, n, "a leader lacks a committed entry");

@@ -148,6 +148,15 @@ static void target_update(struct archive *a)
     a->drain.applied_bytes = newest.bytes;
 }
 
+/* A leader also covers what its followers had acknowledged, in case they do not get to drain. */
+static void target_settle(struct archive *a)
+{
+    const struct node *node = a->options.node;
+    target_update(a);
+    if (!node_leads(node) || node_status(node).applied_index >= a->drain.awaited_index)
+        a->drain.awaited_index = 0;
+}
+
 static const char *obstacle(const struct archive *a)
 {
     const char *why = archive_status(a).last_error;
@@ -183,7 +192,8 @@ static void wait_turn(struct archive *a, uint64_t now_ms)
         d->archived = max_u64(d->archived, a->wanted.index);
     /* The leader also waits for the slot, which is what the followers are waiting for. */
     uint64_t deadline_ms = d->began_ms + a->options.drain_timeout_ms;
-    if ((leads ? slot_index : d->archived) >= d->target || now_ms >= deadline_ms) {
+    bool is_archived = d->awaited_index == 0 && (leads ? slot_index : d->archived) >= d->target;
+    if (is_archived || now_ms >= deadline_ms) {
         finish(a);
         return;
     }
@@ -215,8 +225,10 @@ void drain_begin(struct archive *a)
     struct drain *d = &a->drain;
     if (d->step != DRAIN_NOT_BEGUN)
         return; /* the archive has been stopped */
-    target_update(a);
-    d->step = d->target == 0 || a->options.is_standby ? DRAIN_OVER : DRAIN_RUNNING;
+    d->awaited_index = node_status(a->options.node).acknowledged_index;
+    target_settle(a);
+    bool is_empty = d->target == 0 && d->awaited_index == 0;
+    d->step = is_empty || a->options.is_standby ? DRAIN_OVER : DRAIN_RUNNING;
     d->began_ms = io_now_ms(a->options.io);
     io_wake_at(a->options.io, d->began_ms);
 }
@@ -225,7 +237,9 @@ void drain_turn(struct archive *a, uint64_t now_ms)
 {
     if (a->drain.step == DRAIN_NOT_BEGUN)
         target_update(a);
-    else if (a->drain.step == DRAIN_RUNNING)
+    else if (a->drain.step == DRAIN_RUNNING && a->drain.awaited_index != 0)
+        target_settle(a);
+    if (a->drain.step == DRAIN_RUNNING)
         wait_turn(a, now_ms);
 }
 

@@ -31,6 +31,7 @@ struct drain {
     /* Internal. */
     uint64_t applied_bytes; /* node_log_progress.bytes when `target` last moved */
     uint64_t target;        /* the last change that this process has applied; 0: none */
+    uint64_t awaited_index; /* `target` moves until this entry is applied; 0: it is final */
     uint64_t archived;      /* the archive can be restored up to this entry */
     uint64_t began_ms;
     struct log_reader *log; /* NULL: the end of the timeline has to be found first */

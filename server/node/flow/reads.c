@@ -1,6 +1,7 @@
 #include "server/node/flow/reads.h"
 
 #include "base/assert.h"
+#include "raft/raft.h"
 
 void reads_init(struct reads *set, struct io *io, size_t count_max, uint32_t timeout_ms)
 {
@@ -9,7 +10,6 @@ void reads_init(struct reads *set, struct io *io, size_t count_max, uint32_t tim
     };
     list_init(&set->gathered);
     list_init(&set->submitted);
-    list_init(&set->ready);
     list_init(&set->confirmed);
     list_init(&set->held);
 }
@@ -68,6 +68,12 @@ uint64_t reads_next_context(struct reads *set, bool is_suspended)
     uint64_t in_flight = set->next_context - 1 - set->resolved_context;
     if (list_is_empty(&set->gathered) || in_flight >= READS_CONTEXTS_MAX)
         return 0;
+    uint64_t now_ms = io_now_ms(set->io);
+    uint64_t due_ms = set->submitted_ms + raft_round_gap_ms(in_flight);
+    if (now_ms < due_ms) {
+        io_wake_at(set->io, due_ms);
+        return 0;
+    }
     uint64_t context = 0;
     for (struct list *at = set->gathered.next, *next; at != &set->gathered; at = next) {
         struct read *read = LIST_ENTRY(at, struct read, link);
@@ -77,8 +83,10 @@ uint64_t reads_next_context(struct reads *set, bool is_suspended)
         read->context = context = set->next_context;
         list_move_back(&set->submitted, at);
     }
-    set->next_context += context != 0;
-    return context;
+    if (context == 0)
+        return 0;
+    set->submitted_ms = now_ms;
+    return set->next_context++;
 }
 
 /* Returns the first submitted read, if its context is at most `context`. */
@@ -104,10 +112,6 @@ void reads_on_confirmed(struct reads *set, uint64_t context, uint64_t index)
     while ((read = submitted_up_to(set, context)) != NULL) {
         list_remove(&read->link);
         read->index = index;
-        if (read->skips_apply) {
-            list_push_back(&set->ready, &read->link);
-            continue;
-        }
         /* A new leader may confirm with a lower index, so keep the list sorted. */
         struct list *before = set->confirmed.prev;
         while (before != &set->confirmed && LIST_ENTRY(before, struct read, link)->index > index)
@@ -123,6 +127,13 @@ void reads_on_refused(struct reads *set, uint64_t context)
     while ((read = submitted_up_to(set, context)) != NULL) {
         list_move_back(&set->gathered, &read->link);
     }
+}
+
+void reads_on_new_term(struct reads *set, uint64_t commit_index)
+{
+    while (!list_is_empty(&set->confirmed) &&
+           LIST_ENTRY(set->confirmed.prev, struct read, link)->index > commit_index)
+        list_move_back(&set->gathered, set->confirmed.prev);
 }
 
 bool read_needs_no_keys(const struct read *read)
@@ -164,8 +175,7 @@ bool reads_on_applied(struct reads *set, uint64_t index)
 {
     struct read *read;
     uint64_t end_us = 0;
-    while ((read = reached(&set->ready, UINT64_MAX)) || (read = reached(&set->held, index)) ||
-           (read = reached(&set->confirmed, index))) {
+    while ((read = reached(&set->held, index)) || (read = reached(&set->confirmed, index))) {
         if (slice_is_over(set, &end_us))
             return false;
         serve(read);
@@ -199,7 +209,6 @@ void reads_fail_all(struct reads *set, enum etcd_error error)
 {
     fail_list(&set->gathered, error);
     fail_list(&set->submitted, error);
-    fail_list(&set->ready, error);
     fail_list(&set->confirmed, error);
     fail_list(&set->held, error);
 }

@@ -4,15 +4,15 @@
  * Owner:    the caller embeds the read, and keeps it until `done` has run or reads_cancel has
  *           returned.
  * Thread:   the event loop.
- * Bounds:   count_max pending reads, each for timeout_ms. At most READS_CONTEXTS_MAX batches are in
- *           flight; further reads join the next one. */
+ * Bounds:   count_max pending reads, each for timeout_ms. Batches are paced by raft_round_gap_ms,
+ *           and at most READS_CONTEXTS_MAX are in flight; further reads join the next one. */
 #ifndef SERVER_NODE_FLOW_READS_H
 #define SERVER_NODE_FLOW_READS_H
 
 #include "base/io.h"
 #include "proto/etcd_error.h"
 
-enum { READS_CONTEXTS_MAX = 4, READS_SLICE_US = 4000 };
+enum { READS_CONTEXTS_MAX = 128, READS_SLICE_US = 4000 };
 
 struct read {
     /* Called exactly once, unless cancelled. ETCD_OK means that the state is now recent enough. */
@@ -22,9 +22,6 @@ struct read {
     /* Optional. Runs just before a successful `done`, and may turn the result into an error. */
     enum etcd_error (*authorise)(void *caller);
     void *caller;
-    /* Run `done` as soon as the read is confirmed; it then checks `index` against the state
-     * itself. */
-    bool skips_apply;
     bool ignores_suspension; /* it reads no keys or leases (server/node/suspend.h) */
     /* Internal. */
     bool is_waiting;
@@ -39,13 +36,13 @@ struct reads {
     struct io *io;
     struct list gathered;  /* not yet submitted to Raft */
     struct list submitted; /* by context, ascending */
-    struct list ready;     /* confirmed, with skips_apply */
     struct list confirmed; /* by index, ascending */
     struct list held;      /* likewise, but waiting for a background delete */
     size_t count;
     size_t count_max;
     uint64_t next_context;
     uint64_t resolved_context;
+    uint64_t submitted_ms; /* of the last batch */
     uint32_t timeout_ms;
     bool leader_was_lost;
     uint64_t served;
@@ -62,8 +59,9 @@ bool reads_add(struct reads *set, struct read *read);
  * effect. */
 bool reads_wait_for(struct reads *set, struct read *read, uint64_t index);
 
-/* Returns the context for a new ReadIndex request, or 0 if no reads have gathered or too many
- * batches are in flight. During a suspension, the batch has only the reads that ignore it. */
+/* Returns the context for a new ReadIndex request, or 0 if no reads have gathered or the next batch
+ * is not due. Call it in every turn. During a suspension, the batch has only the reads that ignore
+ * it. */
 uint64_t reads_next_context(struct reads *set, bool is_suspended);
 
 /* Handles Raft's confirmation, which also covers all earlier contexts. */
@@ -71,6 +69,10 @@ void reads_on_confirmed(struct reads *set, uint64_t context, uint64_t index);
 
 /* Handles a failed ReadIndex request: the reads up to this context are gathered again. */
 void reads_on_refused(struct reads *set, uint64_t context);
+
+/* Gathers the confirmed reads again whose index is above `commit_index`. They are waiting for
+ * entries that were only offered, and the next leader's log may be shorter. */
+void reads_on_new_term(struct reads *set, uint64_t commit_index);
 
 /* Returns the error to pass to `done` once the read may be served. */
 enum etcd_error read_authorise(const struct read *read);

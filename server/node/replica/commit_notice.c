@@ -50,7 +50,7 @@ static uint64_t commit_in(const struct raft_msg *msg)
 
 static bool may_wait(const struct node *node, const struct notice *peer, const struct raft_msg *msg)
 {
-    return msg->type == RAFT_MSG_APPEND && msg->append.entry_count == 0 &&
+    return msg->type == RAFT_MSG_APPEND && msg->append.entry_count == 0 && msg->append.offer == 0 &&
            msg->append.commit > peer->commit && node->commit_notice->awaited_index <= peer->commit;
 }
 

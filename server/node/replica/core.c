@@ -174,6 +174,8 @@ static void on_status(struct node *node, const struct raft_status *status)
         node->requests.leader_was_lost = true;
         node->reads.leader_was_lost = true;
     }
+    if (status->term != before.term)
+        reads_on_new_term(&node->reads, raft_commit_index(node->raft));
     if (node->status.leader != 0 && status->leader != before.leader)
         node->counters.leader_changes++;
     node->effects->on_status(node, &before);

@@ -534,7 +534,10 @@ Test(raft_leader, reads_share_rounds)
 
 Test(raft_leader, responds_once_to_a_repeated_read_index_request)
 {
-    struct rig rig = leader("", 0);
+    struct rig rig = rig_defaults();
+    rig.start.config.members[2].roles = RAFT_LEARNER; /* so that its read needs a round */
+    rig_open(&rig, "");
+    rig_elect(&rig);
     rig_accept(&rig, 2, 1);
     struct raft_msg request = {
         .type = RAFT_MSG_READ_INDEX, .from = 3, .term = 1, .read_index = { .context = 77 }

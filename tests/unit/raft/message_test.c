@@ -150,8 +150,9 @@ Test(raft_message, invalid_entries)
         "without bytes");
     rig_entries(entries, 7, "5", 10);
     expect_rejected(&rig,
-                    (struct raft_msg){
-                        .type = RAFT_MSG_APPEND, .term = 5, .append = { { 5, 5 }, 0, entries, 1 } },
+                    (struct raft_msg){ .type = RAFT_MSG_APPEND,
+                                       .term = 5,
+                                       .append = { { 5, 5 }, 0, 0, entries, 1 } },
                     "not consecutive");
     rig_entries_done(entries, "5");
     rig_close(&rig);

@@ -57,6 +57,7 @@ static struct cluster_options options_of(uint64_t seed)
     o.duplicate_permille = (uint32_t)prng_below(&p, 100);
     o.late_permille = prng_below(&p, 2) == 0 ? 0 : (uint32_t)prng_below(&p, 100);
     o.late_max_ms = 150;
+    o.distant = seed % 3 == 0 ? ~0u : (unsigned)(seed / 3);
     o.flush_permille = (uint32_t)prng_below(&p, 500) + 50;
     o.core.pre_vote = prng_below(&p, 8) != 0;
     if (prng_below(&p, 3) == 0) { /* a window that is often full */

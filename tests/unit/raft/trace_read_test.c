@@ -21,18 +21,14 @@ static const char trace_read_index_at_a_new_leader[] =
     "113ms n2 append-resp term=1 match=1 to=n1\n"
     "113ms n3 durable\n"
     "113ms n3 append-resp term=1 match=1 to=n1\n"
-    "113ms n1 heartbeat term=1 round=3 commit=0 to=n2\n"
-    "113ms n1 heartbeat term=1 round=3 commit=0 to=n3\n"
     "114ms n1 apply 1-1\n"
     "114ms n1 append term=1 prev=1.1 count=0 commit=1 to=n2\n"
+    "114ms n1 readindex-result term=1 index=1 to=n2\n"
     "114ms n1 read index=1\n"
     "114ms n1 append term=1 prev=1.1 count=0 commit=1 to=n3\n"
-    "114ms n2 heartbeat-resp term=1 round=3 to=n1\n"
-    "114ms n3 heartbeat-resp term=1 round=3 to=n1\n"
     "115ms n2 apply 1-1\n"
-    "115ms n3 apply 1-1\n"
-    "115ms n1 readindex-result term=1 index=1 to=n2\n"
-    "116ms n2 read index=1\n";
+    "115ms n2 read index=1\n"
+    "115ms n3 apply 1-1\n";
 
 /* Both local and forwarded reads wait until a new leader has committed an entry of its own term
  * (thesis §6.4; etcd issue 7331). */

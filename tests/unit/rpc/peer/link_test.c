@@ -122,7 +122,7 @@ Test(peer_link, other_message_types_arrive, .init = pair_up, .fini = rig_done)
     cr_assert(peer_net_send_rpc_request(a->net, b->id, &request));
     struct peer_rpc_response response = { 12, slice_of_text("no: "), 13, slice_of_text("nobody") };
     cr_assert(peer_net_send_rpc_response(a->net, b->id, &response));
-    cr_assert(peer_net_send_lease_rpc(a->net, b->id, &(struct peer_lease_rpc){ 1, -2, true }));
+    cr_assert(peer_net_send_lease_rpc(a->net, b->id, &(struct peer_lease_rpc){ 1, -2, true, 3 }));
     struct peer_lease_response lease = {
         .context = 3, .found = true, .ttl_s = 60, .remaining_s = 9
     };

@@ -58,6 +58,21 @@ static struct placement_verdict judge(const struct placement_matrix *truth, uint
     } while (0)
 #define EXPECT_STAY(m, leader) EXPECT_MOVE(m, leader, leader, PLACEMENT_NONE, false)
 
+Test(placement, a_lone_leader_of_five_gives_way_to_a_distant_pair)
+{
+    struct placement_matrix m = uniform(5, 60 * MS, MS);
+    struct placement_matrix near = uniform(5, 2 * MS, MS);
+    for (uint32_t i = A; i <= E; i++)
+        m.members[i].zone = near.members[i].zone = 1 + i / 2;
+    set_link(&m, A, B, 100);
+    set_link(&m, C, D, 100);
+    EXPECT_MOVE(&m, E, A, PLACEMENT_ZONE, false);
+    EXPECT_STAY(&m, C);
+    EXPECT_STAY(&near, E);
+    m.members[E].priority = 1;
+    EXPECT_STAY(&m, E);
+}
+
 Test(placement, the_same_fault_everywhere_moves_nothing)
 {
     static const uint32_t figures_us[] = { 0, 100, 30 * MS, 200 * MS, 3000 * MS, 60000 * MS };

@@ -3,7 +3,7 @@
 #include "server/node/flow/reads.h"
 #include "tests/support/fake_io.h"
 
-enum { COUNT_MAX = 12, TIMEOUT_MS = 1000 };
+enum { COUNT_MAX = READS_CONTEXTS_MAX + 8, TIMEOUT_MS = 1000 };
 
 static struct fake_io *fake;
 static struct reads set;
@@ -106,6 +106,7 @@ Test(reads, in_flight_requests_are_capped_and_later_reads_share_the_next)
         uint64_t context = reads_next_context(&set, false);
         cr_assert_neq(context, 0);
         first = first ? first : context;
+        fake_io_advance(fake, 5);
     }
     add(READS_CONTEXTS_MAX);
     add(READS_CONTEXTS_MAX + 1);
@@ -117,6 +118,30 @@ Test(reads, in_flight_requests_are_capped_and_later_reads_share_the_next)
     reads_on_confirmed(&set, shared, 1);
     reads_on_applied(&set, 1);
     cr_assert_eq(ended_count, READS_CONTEXTS_MAX + 2);
+}
+
+Test(reads, are_paced_once_four_requests_are_in_flight)
+{
+    for (size_t i = 0; i < 5; i++) {
+        add(i);
+        cr_assert_eq(reads_next_context(&set, false) != 0, i < 4);
+    }
+    fake_io_advance(fake, 1);
+    cr_assert_neq(reads_next_context(&set, false), 0);
+}
+
+Test(reads, do_not_wait_for_an_offer_that_has_lapsed)
+{
+    for (size_t i = 0; i < 2; i++) {
+        add(i);
+        reads_on_confirmed(&set, reads_next_context(&set, false), 5 + 4 * i);
+    }
+    reads_on_new_term(&set, 5);
+    reads_on_applied(&set, 6);
+    assert_ended((const size_t[]){ 0 }, 1);
+    reads_on_confirmed(&set, reads_next_context(&set, false), 6);
+    reads_on_applied(&set, 6);
+    assert_ended((const size_t[]){ 0, 1 }, 2);
 }
 
 Test(reads, are_retried_when_refused)
