@@ -587,6 +587,7 @@ struct peer_out *peer_encode_snapshot_chunk(const struct peer_snapshot_chunk *ch
     pb.pos = &pos;
     pb.last = chunk->last;
     pb.may_discard = chunk->may_discard;
+    pb.is_compressed = chunk->is_compressed;
     struct peer_out *out =
         out_with(&PEER_MESSAGE(SNAPSHOT_CHUNK, snapshot_chunk, &pb), chunk->bytes, frame_bytes_max);
     if (out)
@@ -607,6 +608,7 @@ bool peer_decode_snapshot_chunk(const Holdfastpb__SnapshotChunk *pb, struct bloc
         .pos = { pb->pos->term, pb->pos->index },
         .last = pb->last,
         .may_discard = pb->may_discard,
+        .is_compressed = pb->is_compressed,
         .bytes = attachment,
         .block = block,
     };
@@ -621,6 +623,8 @@ struct peer_out *peer_encode_snapshot_ack(const struct peer_snapshot_ack *ack)
     pb.status = (Holdfastpb__SnapshotAck__Status)ack->status;
     pb.lacks_space = ack->lacks_space;
     pb.has_discarded = ack->has_discarded;
+    pb.takes_zstd = ack->takes_zstd;
+    pb.window_bytes = ack->window_bytes;
     return out_of_head(&PEER_MESSAGE(SNAPSHOT_ACK, snapshot_ack, &pb));
 }
 
@@ -640,6 +644,8 @@ bool peer_decode_snapshot_ack(const Holdfastpb__SnapshotAck *pb, struct peer_sna
         .status = (enum peer_snapshot_status)pb->status,
         .lacks_space = pb->lacks_space,
         .has_discarded = pb->has_discarded,
+        .takes_zstd = pb->takes_zstd,
+        .window_bytes = pb->window_bytes,
     };
     return true;
 }

@@ -213,6 +213,7 @@ struct peer_snapshot_chunk {
     struct raft_pos pos; /* the position of the whole snapshot */
     bool last;
     bool may_discard; /* server/node/replica/discard.h */
+    bool is_compressed;
     struct slice bytes;
     struct block *block; /* on receipt, holds the bytes and may be referenced */
 };
@@ -231,6 +232,9 @@ struct peer_snapshot_ack {
     enum peer_snapshot_status status;
     bool lacks_space; /* server/node/replica/discard.h */
     bool has_discarded;
+    /* Earlier releases set neither of these. */
+    bool takes_zstd;
+    uint32_t window_bytes; /* of chunks that the receiver can buffer */
 };
 
 /* The role that a joining process requests (join.h). */

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
+#include "storage/snapshot/compress.h"
 #include "storage/snapshot/switch.h"
 #include "storage/store/write.h"
 #include "storage/tree/table.h"
@@ -337,8 +338,15 @@ static void add_run(struct io_job *job)
 {
     struct snapshot_add *add = LIST_ENTRY(job, struct snapshot_add, job);
     struct snapshot_sink *sink = add->sink;
+    struct slice chunk = add->chunk;
+    uint8_t *plain = NULL;
+    if (add->err == SNAPSHOT_OK && add->is_compressed) {
+        add->err = snapshot_decompress(add->chunk, &plain, &chunk.size);
+        chunk.data = plain;
+    }
     if (add->err == SNAPSHOT_OK)
-        add->err = chunk_add(sink, add->chunk, &add->complete);
+        add->err = chunk_add(sink, chunk, &add->complete);
+    free(plain);
 }
 
 /* ---- event loop side ---- */

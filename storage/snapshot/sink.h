@@ -9,7 +9,8 @@
  *
  * Each chunk is verified by its checksum, and its position in the stream by sequence number, totals
  * and chain. Each row is verified by its own checksum. No input can trigger an assertion, or make
- * the sink allocate more memory than was actually sent.
+ * the sink allocate more memory than was actually sent, or than SNAPSHOT_CHUNK_BYTES_MAX for a
+ * compressed chunk.
  *
  * Owner:    the caller. One sink per data directory.
  * Lifetime: open .. end, with no add running.
@@ -45,6 +46,7 @@ struct snapshot_add {
     struct slice chunk;                     /* must stay valid until done */
     void (*done)(struct snapshot_add *add); /* called on the loop, never synchronously */
     void *owner;
+    bool is_compressed; /* see compress.h */
     /* Set on completion. */
     enum snapshot_err err; /* SNAPSHOT_E_SEQ: chunk ignored; see next_seq */
     uint64_t next_seq;     /* the next chunk expected; to be acknowledged */

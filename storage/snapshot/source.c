@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "storage/snapshot/compress.h"
 #include "storage/store/fault_handler.h"
 #include "storage/store/reader.h"
 #include "storage/store/write.h"
@@ -332,6 +333,10 @@ static void read_run(struct io_job *job)
     read->block = block_new(SNAPSHOT_HEADER_BYTES + meta_bytes + source->row_bytes_max);
     read->err =
         read->block == NULL ? SNAPSHOT_E_NOMEM : snapshot_err_of_store(chunk_fill(source, read));
+    read->plain_bytes = read->chunk.size;
+    if (read->err == SNAPSHOT_OK && read->may_compress)
+        read->chunk.size = snapshot_compress(read->block->data, read->plain_bytes);
+    read->is_compressed = read->chunk.size < read->plain_bytes;
 }
 
 /* ---- event loop side ---- */

@@ -52,10 +52,13 @@ struct snapshot_read {
     uint64_t seq; /* acknowledged <= seq <= highest read + 1, and not past the last chunk */
     void (*done)(struct snapshot_read *read); /* called on the loop, never synchronously */
     void *owner;
+    bool may_compress;
     /* Set on completion. */
     enum snapshot_err err;
     struct block *block; /* with SNAPSHOT_OK: one reference, owned by the caller */
     struct slice chunk;  /* points into the block */
+    size_t plain_bytes;  /* its size before compression */
+    bool is_compressed;  /* see compress.h */
     bool last;
     /* Internal. */
     struct snapshot_source *source;

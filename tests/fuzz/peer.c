@@ -536,7 +536,7 @@ static void seed_snapshot(fuzz_seed_fn *add, void *owner)
                                          .pos = { 2, 9 },
                                          .last = true,
                                          .bytes = slice_of(bytes, sizeof bytes) };
-    struct peer_snapshot_ack ack = { 5, 1, PEER_SNAPSHOT_INSTALLED, true, false };
+    struct peer_snapshot_ack ack = { 5, 1, PEER_SNAPSHOT_INSTALLED, true, false, true, 1 << 20 };
     fuzz_put_u8(&writer, CORE_START_JOINT | CORE_START_COMPACTED);
     put_frame(peer_encode_snapshot_chunk(&chunk, FRAME_BYTES_MAX));
     put_event(CORE_SNAPSHOT_INSTALLED, 7);

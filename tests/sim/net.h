@@ -29,6 +29,7 @@ struct sim_link {
     uint32_t loss_ppm; /* segment loss rate, set by a fault */
     uint32_t bytes_per_ms;
     uint32_t flow_bytes_per_ms; /* what congestion control leaves each connection; 0: all */
+    uint32_t send_bytes_max;    /* replaces NET_SEND_BYTES_MAX, unless 0 */
     uint64_t clogged_until_us;  /* all traffic is held until then */
     uint64_t free_us;           /* when the wire is free again */
 };

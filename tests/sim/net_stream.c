@@ -77,9 +77,11 @@ void sim_flow_fill(struct sim_flow *w)
     struct sim_op *op = from->send;
     if (!op)
         return;
+    const struct sim_link *l = sim_net_link(w->conn->net, from->host, far_end(from)->host);
+    size_t limit = l->send_bytes_max ? l->send_bytes_max : NET_SEND_BYTES_MAX;
     while (op->offset < op->bytes.size) {
         size_t used = w->chunks.bytes + far_end(from)->rx.bytes;
-        size_t space = used < NET_SEND_BYTES_MAX ? NET_SEND_BYTES_MAX - used : 0;
+        size_t space = used < limit ? limit - used : 0;
         size_t left = op->bytes.size - (size_t)op->offset;
         size_t take = left < space ? left : space;
         take = take < SEGMENT_BYTES ? take : SEGMENT_BYTES;

@@ -8,6 +8,7 @@
 #include "server/node/inspect.h"
 #include "server/node/replica/config.h"
 #include "tests/sim/scenario.h"
+#include "tests/sim/timing.h"
 
 enum { CHANGE_MS_MAX = 10000 };
 
@@ -56,6 +57,83 @@ static void test_snapshot_killed(struct scenario_run *s)
             scenario_start_node(s, behind);
         scenario_advance(s, 100);
     }
+    scenario_heal(s);
+}
+
+/* ---- snapshot throughput ---- */
+
+static const struct transfer {
+    uint32_t rtt_ms;
+    uint32_t bytes_per_ms;
+    uint32_t symbols;     /* distinct bytes in the values; 255 is incompressible */
+    uint32_t first_chunk; /* of the measurement, which leaves out the slow start */
+    uint32_t last_chunk;
+    uint32_t percent_min; /* of the link's bandwidth */
+} transfers[] = {
+    { 20, 50000, 255, 8, 40, 80 }, { 60, 50000, 255, 20, 60, 80 }, { 200, 50000, 255, 48, 128, 80 },
+    { 60, 150, 255, 8, 36, 80 }, /* a chunk takes longer than the first retry timeout */
+    { 60, 1000, 4, 8, 36, 200 },
+};
+
+static void write_random(struct scenario_run *s, uint32_t node, uint64_t bytes, uint32_t symbols)
+{
+    enum { VALUE_BYTES = 48 << 10 };
+    static char value[VALUE_BYTES + 1];
+    for (uint64_t done = 0; done < bytes && !scenario_has_failed(s); done += VALUE_BYTES) {
+        for (size_t i = 0; i < VALUE_BYTES; i++)
+            value[i] = (char)(1 + (uint32_t)prng_next(&s->rng) % symbols);
+        scenario_put(s, node, "key", value);
+    }
+}
+
+/* Returns the time at which the node has received this many chunks, in microseconds. */
+static uint64_t wait_chunks(struct scenario_run *s, uint32_t node, uint64_t count)
+{
+    for (uint32_t ms = 0; !scenario_has_failed(s); ms++) {
+        const struct node_debug_state *state = sim_host_inspect(scenario_host(s, node));
+        if (state && state->snapshot_chunks >= count)
+            break;
+        scenario_expect(s, ms < 100000, "chunk %" PRIu64 " did not arrive", count);
+        scenario_advance(s, 1);
+    }
+    return s->sim->now_us;
+}
+
+static void test_snapshot_throughput(struct scenario_run *s)
+{
+    const struct transfer *t =
+        &transfers[s->sim->options.seed % (sizeof transfers / sizeof transfers[0])];
+    const struct daemon_sizes real = daemon_sizes_default();
+    uint64_t chunk_bytes = real.snapshot_chunk_bytes;
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        timing_raise_limits(scenario_host(s, i));
+        scenario_host(s, i)->memtable_bytes_max = 1 << 20;
+    }
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t behind = scenario_other(s, leader, leader);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(scenario_host(s, behind));
+    scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
+    write_random(s, leader, (t->last_chunk + 8) * chunk_bytes, t->symbols); /* some is unflushed */
+    struct sim_link *out = sim_net_link(&s->sim->net, leader, behind);
+    out->base_us = sim_net_link(&s->sim->net, behind, leader)->base_us = t->rtt_ms * 1000 / 2;
+    out->bytes_per_ms = t->bytes_per_ms;
+    out->send_bytes_max = 2 * t->rtt_ms * t->bytes_per_ms; /* as with TCP autotuning */
+    scenario_host(s, behind)->memtable_bytes_max = real.memtable_bytes_max;
+    scenario_start_node(s, behind);
+    uint64_t began_us = wait_chunks(s, behind, t->first_chunk);
+    uint64_t took_us = wait_chunks(s, behind, t->last_chunk) - began_us;
+    if (scenario_has_failed(s))
+        return;
+    uint64_t bytes_per_ms = (t->last_chunk - t->first_chunk) * chunk_bytes * 1000 / took_us;
+    uint64_t percent = 100 * bytes_per_ms / t->bytes_per_ms;
+    sim_trace_line(s->sim, "snapshot throughput: %" PRIu64 "%% of the link", percent);
+    scenario_expect(s, percent >= t->percent_min, "only %" PRIu64 "%% of the link at %u ms",
+                    percent, t->rtt_ms);
+    out->send_bytes_max = 0;
+    out->bytes_per_ms = transfers[0].bytes_per_ms;
     scenario_heal(s);
 }
 
@@ -319,6 +397,8 @@ const struct scenario scenarios_of_members[] = {
     { "etcd-18055", "a second snapshot right after the first is harmless", test_18055, 0 },
     { "snapshot-killed", "a crash while receiving a snapshot is harmless", test_snapshot_killed,
       0 },
+    { "snapshot-throughput", "a snapshot fills a long link, and does not flood a slow one",
+      test_snapshot_throughput, 0 },
     { "etcd-19557", "a learner's promotion survives crashes and is carried by snapshots",
       test_19557, 0 },
     { "busy-member", "a membership change waits for a briefly unresponsive member",

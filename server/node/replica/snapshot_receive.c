@@ -4,15 +4,18 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "proto/config.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/discard.h"
-#include "server/node/replica/snapshot_send.h"
+#include "server/node/replica/snapshot_window.h"
 #include "server/node/replica/state.h"
 
 enum {
     STALL_MS = 5000,    /* idle time after which another snapshot may replace it */
     GIVE_UP_MS = 60000, /* idle time after which it is dropped */
+    WINDOW_BYTES_MAX = 16 << 20,
+    FRAMING_BYTES = SNAPSHOT_WINDOW_MAX << 10, /* buffered too, but not counted by the sender */
 };
 
 enum receive_state {
@@ -25,6 +28,7 @@ enum receive_state {
 struct chunk {
     struct block *block;
     struct slice bytes;
+    bool is_compressed;
 };
 
 struct node_snapshot_receive {
@@ -41,11 +45,27 @@ struct node_snapshot_receive {
     bool lacks_space;  /* the last snapshot did not fit, and discarding the store would help */
     uint64_t next_seq; /* the next chunk to accept */
     uint64_t heard_ms;
-    struct chunk chunks[NODE_SNAPSHOT_WINDOW]; /* the first one is being added */
+    struct chunk chunks[SNAPSHOT_WINDOW_MAX]; /* the first one is being added */
     uint32_t chunk_count;
 };
 
 static void receive_pump(struct node *node);
+
+/* Scales with the machine's memory, as the memtable does. */
+static uint32_t window_bytes(const struct node *node)
+{
+    return (uint32_t)min_u64(node->options.memtable_bytes_max, WINDOW_BYTES_MAX);
+}
+
+static bool window_is_full(const struct node *node)
+{
+    const struct node_snapshot_receive *r = node->snapshot_receive;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < r->chunk_count; i++)
+        bytes += r->chunks[i].block->capacity_bytes;
+    return r->chunk_count == SNAPSHOT_WINDOW_MAX ||
+           (r->chunk_count >= SNAPSHOT_WINDOW_MIN && bytes >= window_bytes(node) + FRAMING_BYTES);
+}
 
 static void send_ack(struct node *node, uint64_t member, uint64_t id, uint64_t next_seq,
                      enum peer_snapshot_status status)
@@ -54,7 +74,9 @@ static void send_ack(struct node *node, uint64_t member, uint64_t id, uint64_t n
                                      .next_seq = next_seq,
                                      .status = status,
                                      .lacks_space = node->snapshot_receive->lacks_space,
-                                     .has_discarded = node_has_discarded(node) };
+                                     .has_discarded = node_has_discarded(node),
+                                     .takes_zstd = true,
+                                     .window_bytes = window_bytes(node) };
     peer_net_send_snapshot_ack(node->peers, member, &ack);
 }
 
@@ -200,6 +222,7 @@ static void receive_pump(struct node *node)
     work_begin(&node->work, WORK_JOB);
     r->add = (struct snapshot_add){
         .chunk = r->chunks[0].bytes,
+        .is_compressed = r->chunks[0].is_compressed,
         .done = on_added,
         .owner = node,
     };
@@ -218,9 +241,10 @@ static void accept_chunk(struct node *node, const struct peer_snapshot_chunk *ch
         send_ack(node, r->member, r->id, r->next_seq, PEER_SNAPSHOT_RESUME_AT);
         return;
     }
-    if (r->chunk_count == NODE_SNAPSHOT_WINDOW || !chunk->block)
+    if (window_is_full(node) || !chunk->block)
         return; /* the sender will resend it */
-    r->chunks[r->chunk_count++] = (struct chunk){ block_ref(chunk->block), chunk->bytes };
+    r->chunks[r->chunk_count++] =
+        (struct chunk){ block_ref(chunk->block), chunk->bytes, chunk->is_compressed };
     r->next_seq++;
     receive_pump(node);
 }

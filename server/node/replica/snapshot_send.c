@@ -4,19 +4,22 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/discard.h"
 #include "server/node/replica/repair.h"
+#include "server/node/replica/snapshot_window.h"
 #include "server/node/replica/state.h"
 #include "storage/snapshot/source.h"
 
 enum {
     SENDS_MAX = 2,
-    RETRY_MS = 1000,    /* chunks are resent after this long without an ack */
-    GIVE_UP_MS = 30000, /* a session fails after this long without progress */
-    INSTALL_MS = 60000, /* the same for the last chunk: the installation takes a dozen syncs */
-    PIN_MS = 90000,     /* pins the store's rows; must outlast both */
+    RETRY_MS = 1000,      /* a chunk is resent after this long without an ack */
+    RETRY_MS_MAX = 10000, /* or after two round trips, up to this limit */
+    GIVE_UP_MS = 30000,   /* a session fails after this long without progress */
+    INSTALL_MS = 60000,   /* the same for the last chunk: the installation takes a dozen syncs */
+    PIN_MS = 90000,       /* pins the store's rows; must outlast both */
 };
 
 enum send_state {
@@ -39,8 +42,11 @@ struct node_snapshot_send {
     bool is_reading; /* counted in WORK_SNAPSHOT_READ */
     bool has_last;   /* last_seq is known */
     uint64_t last_seq;
-    uint64_t next_seq;  /* the next chunk to read and send */
-    uint64_t acked_seq; /* the member has all chunks before this one */
+    uint64_t next_seq; /* the next chunk to read and send */
+    struct snapshot_window window;
+    bool is_probing; /* only probe_seq may be sent, until an ack advances or reports a gap */
+    uint64_t probe_seq;
+    bool takes_zstd;
     uint64_t began_ms;
     uint64_t retain_ms;    /* deadline for retaining the log */
     uint64_t retain_index; /* the member's next index when last checked */
@@ -183,6 +189,7 @@ static void on_read(struct snapshot_read *read)
         .pos = s->pos,
         .last = read->last,
         .may_discard = node_discard_is_allowed(node, s->member),
+        .is_compressed = read->is_compressed,
         .bytes = read->chunk,
     };
     bool is_sent = peer_net_send_snapshot_chunk(node->peers, s->member, &chunk);
@@ -190,11 +197,13 @@ static void on_read(struct snapshot_read *read)
         s->has_last = true;
         s->last_seq = read->seq;
     }
+    if (is_sent)
+        snapshot_window_on_sent(&s->window, read->seq, read->chunk.size, io_now_ms(node->io));
     if (is_sent && s->next_seq == read->seq)
         s->next_seq++; /* otherwise sending has rewound in the meantime */
     /* The time that the read took counts, or a cold store would halve the rate. */
     uint64_t rate = node->options.snapshot_bytes_per_s;
-    s->pace_ms = s->read_ms + (read->chunk.size * 1000 + rate / 2) / rate;
+    s->pace_ms = s->read_ms + (read->plain_bytes * 1000 + rate / 2) / rate;
     block_unref(read->block);
     if (is_sent)
         send_pump(s); /* otherwise resumed when the link is up, or after RETRY_MS */
@@ -202,8 +211,9 @@ static void on_read(struct snapshot_read *read)
 
 static bool may_read(const struct node_snapshot_send *s)
 {
-    return s->state == SEND_RUNNING && !s->is_reading &&
-           s->next_seq < s->acked_seq + NODE_SNAPSHOT_WINDOW &&
+    bool is_allowed = s->is_probing ? s->next_seq == s->probe_seq
+                                    : snapshot_window_allows(&s->window, s->next_seq);
+    return s->state == SEND_RUNNING && !s->is_reading && is_allowed &&
            (!s->has_last || s->next_seq <= s->last_seq) &&
            snapshot_source_may_read(s->source, s->next_seq) &&
            peer_net_is_up(s->node->peers, s->member);
@@ -236,16 +246,42 @@ static void send_pump(struct node_snapshot_send *s)
     s->is_reading = true;
     s->read_ms = now_ms;
     work_begin(&s->node->work, WORK_SNAPSHOT_READ);
-    s->read = (struct snapshot_read){ .seq = s->next_seq, .done = on_read, .owner = s };
+    s->read = (struct snapshot_read){
+        .seq = s->next_seq,
+        .done = on_read,
+        .owner = s,
+        .may_compress = s->takes_zstd,
+    };
     snapshot_source_read(s->source, &s->read);
 }
 
 /* Resends from the first unacknowledged chunk. */
 static void send_again(struct node_snapshot_send *s)
 {
-    s->next_seq = s->acked_seq;
+    s->next_seq = s->window.acked_seq;
     s->resumed_ms = io_now_ms(s->node->io);
+    s->is_probing = false;
+    snapshot_window_on_loss(&s->window);
     send_pump(s);
+}
+
+/* Silence usually means a slow link or disk, so only the latest chunk is resent (a tail loss probe,
+ * RFC 8985), and the member reports any gap. One that has not begun accepts only the first. */
+static void send_probe(struct node_snapshot_send *s)
+{
+    if (s->window.acked_seq == 0)
+        s->next_seq = 0;
+    else if (s->next_seq > s->window.acked_seq)
+        s->next_seq--;
+    s->is_probing = true;
+    s->probe_seq = s->next_seq;
+    send_pump(s);
+}
+
+static bool is_ack_overdue(const struct node_snapshot_send *s, uint64_t now_ms)
+{
+    uint64_t silent_ms = now_ms - max_u64(s->progress_ms, s->read_ms);
+    return silent_ms >= min_u64(2 * s->window.rtt_ms, RETRY_MS_MAX);
 }
 
 /* Whether the member has gone silent while others wait for a session. One of them may be needed for
@@ -265,15 +301,15 @@ static void on_timer(void *owner)
 {
     struct node_snapshot_send *s = owner;
     uint64_t now_ms = io_now_ms(s->node->io);
-    bool is_installing = s->has_last && s->acked_seq == s->last_seq;
+    bool is_installing = s->has_last && s->window.acked_seq == s->last_seq;
     if (now_ms - s->progress_ms >= (is_installing ? INSTALL_MS : GIVE_UP_MS))
         send_end(s, "the member stopped acknowledging chunks");
     else if (must_yield(s))
         send_end(s, "the member is unreachable, and another one needs a snapshot");
     else if (s->is_reading || may_read(s))
         send_pump(s);
-    else if (peer_net_is_up(s->node->peers, s->member))
-        send_again(s);
+    else if (peer_net_is_up(s->node->peers, s->member) && is_ack_overdue(s, now_ms))
+        send_probe(s);
     else
         timer_set(s, now_ms + RETRY_MS);
 }
@@ -298,12 +334,13 @@ static void on_acked(struct node_snapshot_send *s, uint64_t next_seq)
     uint64_t now_ms = io_now_ms(node->io);
     if (s->has_last && next_seq > s->last_seq)
         next_seq = s->last_seq;
-    if (next_seq > s->acked_seq) {
-        if (!snapshot_source_ack(s->source, next_seq)) {
+    if (next_seq > s->window.acked_seq) {
+        if (next_seq > s->window.sent_seq || !snapshot_source_ack(s->source, next_seq)) {
             send_end(s, "the member acknowledged a chunk that was not sent");
             return;
         }
-        s->acked_seq = next_seq;
+        snapshot_window_on_acked(&s->window, next_seq, now_ms);
+        s->is_probing = false;
         if (s->next_seq < next_seq)
             s->next_seq = next_seq;
         s->progress_ms = now_ms;
@@ -319,7 +356,7 @@ static void on_acked(struct node_snapshot_send *s, uint64_t next_seq)
 static void on_gap(struct node_snapshot_send *s, uint64_t next_seq)
 {
     uint64_t now_ms = io_now_ms(s->node->io);
-    if (next_seq < s->acked_seq)
+    if (next_seq < s->window.acked_seq)
         send_end(s, "the member lost chunks that it had acknowledged");
     else if (now_ms - s->resumed_ms >= RETRY_MS / 2)
         send_again(s);
@@ -332,6 +369,8 @@ void node_on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapsh
     if (!s || s->state != SEND_RUNNING || s->id != ack->snapshot_id || node->has_failed)
         return; /* belongs to an earlier session */
     node_discard_on_ack(node, member, ack);
+    s->window.peer_bytes = ack->window_bytes;
+    s->takes_zstd = ack->takes_zstd;
     switch (ack->status) {
     case PEER_SNAPSHOT_OK:
         on_acked(s, ack->next_seq);
@@ -361,7 +400,7 @@ bool node_member_is_advancing(const struct node *node, uint64_t member)
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         const struct node_snapshot_send *s = &node->snapshot_send[i];
         if (s->member == member &&
-            (s->state == SEND_QUEUED || (s->state == SEND_RUNNING && s->acked_seq > 0)))
+            (s->state == SEND_QUEUED || (s->state == SEND_RUNNING && s->window.acked_seq > 0)))
             return true;
     }
     return !progress.is_stalled;

@@ -1,7 +1,7 @@
 /* snapshot_send.h: sends snapshots to members that need entries that are no longer in the log.
  *
- * Each member that Raft names gets a session, and up to SENDS_MAX sessions run at a time. At most
- * NODE_SNAPSHOT_WINDOW chunks are unacknowledged, and the rate is limited to
+ * Each member that Raft names gets a session, and up to SENDS_MAX sessions run at a time. The
+ * unacknowledged bytes are limited by a window (snapshot_window.h), and the rate by
  * options.snapshot_bytes_per_s. Afterwards, the log following the snapshot is retained for a while,
  * so that the member can catch up with what was written in the meantime. */
 #ifndef SERVER_NODE_REPLICA_SNAPSHOT_SEND_H
@@ -9,8 +9,6 @@
 
 #include "rpc/peer/peer.h"
 #include "server/node/replica/module.h"
-
-enum { NODE_SNAPSHOT_WINDOW = 4 }; /* chunks in flight, and buffered by a receiver */
 
 void node_snapshot_send(struct node *node, uint64_t member); /* may be called inside a step */
 

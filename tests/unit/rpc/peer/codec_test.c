@@ -498,6 +498,7 @@ Test(peer_codec, golden_snapshot_chunk)
 Test(peer_codec, snapshot_chunks_round_trip)
 {
     struct peer_snapshot_chunk chunk = chunk_sample();
+    chunk.is_compressed = true;
     struct peer_out *out = peer_encode_snapshot_chunk(&chunk, FRAME_MAX);
     struct received r = receive(out);
     Holdfastpb__SnapshotChunk *pb = r.message->snapshot_chunk;
@@ -508,7 +509,7 @@ Test(peer_codec, snapshot_chunks_round_trip)
     cr_assert_eq(back.seq, 4);
     cr_assert_eq(back.pos.term, 8);
     cr_assert_eq(back.pos.index, 1000);
-    cr_assert(back.last);
+    cr_assert(back.last && back.is_compressed);
     cr_assert(slice_equal(back.bytes, chunk.bytes));
     pb->pos->term = 10;
     cr_assert_not(peer_decode_snapshot_chunk(pb, NULL, r.attachment, &back), "a future term");
@@ -527,8 +528,9 @@ Test(peer_codec, snapshot_chunks_round_trip)
 Test(peer_codec, snapshot_acks_round_trip)
 {
     for (int status = PEER_SNAPSHOT_OK; status <= PEER_SNAPSHOT_INSTALLED; status++) {
-        struct peer_snapshot_ack ack = { 7, 5, (enum peer_snapshot_status)status, status & 1,
-                                         status & 2 };
+        struct peer_snapshot_ack ack = { 7,          5,          (enum peer_snapshot_status)status,
+                                         status & 1, status & 2, status & 4,
+                                         1 << 20 };
         struct peer_out *out = peer_encode_snapshot_ack(&ack);
         struct received r = receive(out);
         struct peer_snapshot_ack back;
@@ -537,6 +539,7 @@ Test(peer_codec, snapshot_acks_round_trip)
         cr_assert_eq(back.next_seq, 5);
         cr_assert_eq(back.status, ack.status);
         cr_assert(back.lacks_space == ack.lacks_space && back.has_discarded == ack.has_discarded);
+        cr_assert(back.takes_zstd == ack.takes_zstd && back.window_bytes == ack.window_bytes);
         r.message->snapshot_ack->status = 0;
         cr_assert_not(peer_decode_snapshot_ack(r.message->snapshot_ack, &back));
         received_done(&r);
@@ -664,8 +667,8 @@ Test(peer_codec, decoders_survive_corrupt_input)
     decode_corrupted(peer_encode_forward(&forward, FRAME_MAX), &prng);
     struct peer_snapshot_chunk chunk = chunk_sample();
     decode_corrupted(peer_encode_snapshot_chunk(&chunk, FRAME_MAX), &prng);
-    decode_corrupted(peer_encode_snapshot_ack(
-                         &(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY, true, true }),
+    decode_corrupted(peer_encode_snapshot_ack(&(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY,
+                                                                           true, true, true, 9 }),
                      &prng);
     decode_corrupted(peer_encode_forward_query(&(struct peer_forward_query){ 7, 3 }), &prng);
     decode_corrupted(
