@@ -7,8 +7,10 @@ even by Ctrl-C or kill -9, the kernel removes all other processes, mounts and ne
 
 import ctypes
 import datetime
+import itertools
 import json
 import os
+import random
 import re
 import shutil
 import signal
@@ -70,6 +72,7 @@ class Network:
 
     def __init__(self, count, seed):
         self.count = count
+        self.distances_ms = {}  # one way, by link; faults add to them
         self.process = subprocess.Popen([WIRE, str(count), str(seed)], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True)
         self.spaces = self.process.stdout.readline().split()
@@ -89,11 +92,19 @@ class Network:
         """Configures the links, given as (from, to) pairs. The change is in effect on return."""
         pairs = [p for p in pairs if p[0] != p[1]]
         for a, b in pairs:
+            total_ms = delay_ms + self.distances_ms.get((a, b), 0)
             self.process.stdin.write(
-                f"link {a} {b} {int(loss * 1000000)} {delay_ms} {jitter_ms} {kbit}\n")
+                f"link {a} {b} {int(loss * 1000000)} {total_ms} {jitter_ms} {kbit}\n")
         self.process.stdin.flush()
         for _ in pairs:
             assert self.process.stdout.readline() == "ok\n", "wire has exited"
+
+    def spread(self, hosts, seed):
+        """Gives each pair of these hosts a permanent round-trip time of 20 to 100 ms."""
+        rng = random.Random(seed)
+        for a, b in itertools.combinations(hosts, 2):
+            self.distances_ms[a, b] = self.distances_ms[b, a] = rng.randint(10, 50)
+        self.heal()
 
     def between(self, some, others, **how):
         self.links([(a, b) for a in some for b in others], **how)

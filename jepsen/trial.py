@@ -41,6 +41,8 @@ class Trial:
                                kind=Etcd(options.etcd) if options.etcd else Holdfast(options.next),
                                flags=[*(users.FLAGS if config.has_secrets else []),
                                       *(self.recovery.flags if self.recovery else [])])
+        if options.wan:
+            self.testbed.network.spread(range(1, self.testbed.client_host), seed)
         self.events = []
         self.hashes = {}
         self.result = None

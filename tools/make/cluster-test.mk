@@ -55,9 +55,9 @@ jepsen-bin: e2e-tools
 		echo 'jepsen: running without Porcupine and the Go client, which need Go 1.26'
 
 JEPSEN_RUN = HOLDFAST_BUILD=$(B) jepsen/run --seed $(or $(SEED),1) --faults '$(FAULTS)' \
-	--workloads '$(WORKLOADS)' --minutes $(if $(HOURS),$$((60 * $(HOURS))),10)
+	--workloads '$(WORKLOADS)' --minutes $(if $(HOURS),$$((60 * $(HOURS))),10) $(if $(WAN),--wan)
 
-jepsen: jepsen-bin ## inject faults and check histories for 10 minutes: HOURS= FAULTS= WORKLOADS=
+jepsen: jepsen-bin ## inject faults and check histories for 10 minutes: HOURS= FAULTS= WORKLOADS= WAN=1
 	@$(JEPSEN_RUN)
 
 jepsen-etcd: jepsen-bin peers ## the same with etcd, as a control
