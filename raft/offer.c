@@ -37,7 +37,10 @@ static bool may_offer(const struct raft *r, const struct raft_progress *p)
 
 uint64_t raft_offer_for(const struct raft *r, const struct raft_progress *p, uint64_t sent_index)
 {
-    if (!p->is_distant || !may_offer(r, p))
+    /* An offer cannot be withdrawn, and reads wait until it is committed. */
+    bool is_useful =
+        p->is_distant && p->state == RAFT_PROGRESS_REPLICATE && raft_progress_is_active(r, p);
+    if (!is_useful || !may_offer(r, p))
         return 0;
     uint64_t values[RAFT_MEMBERS_MAX] = { 0 };
     for (uint32_t i = 0; i < r->member_count; i++)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "server/cluster/change.h"
 #include "server/cluster/cluster_state.h"
@@ -37,8 +38,9 @@ struct incoming {
     uint64_t member; /* the sender; if that is this member, `id` is also in `outgoing` */
     uint64_t id;
     const Holdfastpb__LeaderRequest *request;
-    uint64_t acknowledged_index; /* when the RPC arrived */
-    bool is_started;             /* false until may_begin */
+    uint64_t auth_index;  /* must be applied before its caller is authorised */
+    uint64_t deadline_ms; /* for starting it */
+    bool is_started;      /* false until may_begin */
     struct arena arena;
     struct member_change changes[CHANGES_MAX];
     struct member_change_request change;
@@ -398,6 +400,20 @@ static void dispatch(struct incoming *in)
     respond(in, ETCD_E_NOT_CAPABLE, 0, (struct slice){ 0 });
 }
 
+/* Offered entries may never commit, and operators need these RPCs most when nothing does. So only
+ * those that change permissions are worth waiting for. */
+static uint64_t auth_index_of(const struct node *node)
+{
+    uint64_t index = raft_acknowledged_index(node->raft);
+    for (; index > raft_commit_index(node->raft); index--) {
+        const struct raft_entry *entry = raft_entry_at(node->raft, index);
+        if (entry && entry->type == RAFT_ENTRY_COMMAND &&
+            machine_changes_auth(entry_payload(entry->bytes)))
+            break;
+    }
+    return index;
+}
+
 void node_on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *request)
 {
     struct node *node = owner;
@@ -408,7 +424,8 @@ void node_on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_req
     in->node = node;
     in->member = member;
     in->id = request->id;
-    in->acknowledged_index = raft_acknowledged_index(node->raft);
+    in->auth_index = auth_index_of(node);
+    in->deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
     arena_init(&in->arena, REQUEST_BYTES_MAX);
     list_init(&in->link);
     list_push_back(&rpcs->incoming, &in->link);
@@ -431,9 +448,8 @@ static bool may_begin(const struct node *node, const struct incoming *in)
 {
     if (!node_level_is_checked(node))
         return false;
-    return !in->request->caller ||
-           (node_auth_is_known(node) && node_leads(node) &&
-            machine_newest(node->machine)->applied.index >= in->acknowledged_index);
+    return !in->request->caller || (node_auth_is_known(node) && node_leads(node) &&
+                                    machine_newest(node->machine)->applied.index >= in->auth_index);
 }
 
 /* Handles at most one RPC. That may complete others, so the caller restarts the scan. */
@@ -449,8 +465,10 @@ static bool handle_one(struct node *node)
         } else if (may_begin(node, in)) {
             in->is_started = true;
             dispatch(in);
+        } else if (io_now_ms(node->io) >= in->deadline_ms) {
+            respond(in, ETCD_E_TIMEOUT, 0, (struct slice){ 0 });
         } else {
-            return false;
+            continue;
         }
         return true;
     }

@@ -155,7 +155,7 @@ static void rpc_begin(struct node *node, struct lease_rpc *rpc, uint64_t request
     rpc->requester = requester;
     rpc->term = term;
     rpc->index = 0;
-    rpc->has_waited = false;
+    rpc->deferred_ms = 0;
     if (node->has_failed || node->is_draining)
         error = ETCD_E_STOPPED;
     else if (node_is_read_only(node))
@@ -311,7 +311,8 @@ static bool is_trusted_revoke(struct node *node, const struct entry_header *head
 
 /* Removes the leases that the entry revokes from the map. Returns false if the entry cannot be
  * read, or fences the cluster. */
-static bool revoked_remove(struct node *node, struct map *leases, const struct raft_entry *entry)
+static bool revoked_remove(struct node *node, struct map *leases, const struct raft_entry *entry,
+                           bool has_waited)
 {
     struct entry_header header;
     struct slice payload;
@@ -320,6 +321,8 @@ static bool revoked_remove(struct node *node, struct map *leases, const struct r
         return false;
     uint64_t which =
         entry->type == RAFT_ENTRY_COMMAND ? machine_command_case(entry_payload(entry->bytes)) : 0;
+    if (which == HOLDFASTPB__COMMAND__COMMAND_REPLAY)
+        return has_waited; /* a migration may revoke any lease */
     if (which != HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE &&
         which != HOLDFASTPB__COMMAND__COMMAND_ALARM && which != HOLDFASTPB__COMMAND__COMMAND_FENCE)
         return true;
@@ -332,8 +335,7 @@ static bool revoked_remove(struct node *node, struct map *leases, const struct r
     bool is_read = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
     for (size_t i = 0; is_read && i < command->lease_revoke->n_ids; i++) {
         int64_t id = command->lease_revoke->ids[i];
-        const struct lease_rpc *rpc = map_get(leases, (uint64_t)id);
-        if (rpc && (!rpc->has_waited || is_trusted_revoke(node, &header, id)))
+        if (map_get(leases, (uint64_t)id) && (!has_waited || is_trusted_revoke(node, &header, id)))
             map_remove(leases, (uint64_t)id);
     }
     bool is_other_alarm = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_ALARM &&
@@ -364,7 +366,7 @@ static bool renewable_find(struct node *node, uint64_t applied_index, bool has_w
     if (!has_waited && last > applied_index + EAGER_SCAN_MAX)
         return false;
     for (uint64_t index = applied_index + 1; index <= last; index++) {
-        if (!revoked_remove(node, leases, raft_entry_at(node->raft, index)))
+        if (!revoked_remove(node, leases, raft_entry_at(node->raft, index), has_waited))
             return false;
     }
     return true;
@@ -389,7 +391,8 @@ static void defer_unapplied(struct node *node, bool has_waited)
             a->retry_ms = io_now_ms(node->io) + APPLY_RETRY_MS;
         }
         /* An entry that is only offered has had no chance to be applied. */
-        rpc->has_waited = rpc->index <= raft_commit_index(node->raft);
+        if (rpc->deferred_ms == 0 && rpc->index <= raft_commit_index(node->raft))
+            rpc->deferred_ms = io_now_ms(node->io);
         stage_set(rpc, &a->unapplied);
     }
     map_done(&renewable);
@@ -426,12 +429,14 @@ static void confirm_begin(struct node *node)
         if (rpc->term != node->status.term) {
             rpc->term = node->status.term;
             rpc->requester = rpc->index = 0;
-            rpc->has_waited = false;
+            rpc->deferred_ms = 0;
         }
         if (rpc->index == 0)
             rpc->index = raft_acknowledged_index(node->raft);
         rpc->round = raft_next_round(node->raft);
         rpc->round_ms = io_now_ms(node->io);
+        rpc->has_waited =
+            rpc->deferred_ms != 0 && rpc->round_ms >= rpc->deferred_ms + APPLY_RETRY_MS;
         stage_set(rpc, confirming_of(a, rpc));
         needs_round = needs_round || raft_confirmed_round(node->raft, rpc->requester) < rpc->round;
     }

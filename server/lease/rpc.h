@@ -33,12 +33,13 @@ struct lease_rpc {
     struct list age;  /* in by_age, oldest first */
     uint64_t context;
     uint64_t deadline_ms;
-    uint64_t requester; /* the member that forwarded it in `term`; 0: none */
-    uint64_t term;      /* to which `requester` and the fields below refer */
-    uint64_t index;     /* the acknowledged index when it first waited for a round; 0: not yet */
-    uint64_t round;     /* the heartbeat round that it waits for, */
-    uint64_t round_ms;  /* and since when */
-    bool has_waited;    /* for apply */
+    uint64_t requester;   /* the member that forwarded it in `term`; 0: none */
+    uint64_t term;        /* to which `requester` and the fields below refer */
+    uint64_t index;       /* the acknowledged index when it first waited for a round; 0: not yet */
+    uint64_t round;       /* the heartbeat round that it waits for, */
+    uint64_t round_ms;    /* and since when */
+    uint64_t deferred_ms; /* when it began to wait for committed entries; 0: it has not */
+    bool has_waited;      /* long enough for them */
 };
 
 /* A request cannot be cancelled. It occupies the link and the leader until it completes, so the

@@ -203,6 +203,8 @@ struct node_export {
     struct machine_state state; /* of the snapshot */
     /* Internal. */
     uint64_t index;
+    uint64_t offered_index; /* `index` is final once this is applied; 0: it is */
+    uint64_t began_ms;
     uint64_t flushed_ms; /* when `index` was first seen flushed; 0: not yet */
     struct kv *kv;       /* keeps the store open */
     struct list link;

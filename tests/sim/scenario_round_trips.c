@@ -1,5 +1,6 @@
 /* One round trip at every member, and what a follower's early commit means for the leader. */
 #include "lease.pb-c.h"
+#include "operations.pb-c.h"
 #include "server/cluster/measure.h"
 #include "server/node/inspect.h"
 #include "tests/sim/fake_witness.h"
@@ -182,9 +183,15 @@ static void test_early_commit(struct scenario_run *s)
         return;
     const struct raft *raft = sim_host_inspect(scenario_host(s, leader))->raft;
     scenario_expect(s, raft_commit_index(raft) < raft_last_pos(raft).index, "no early commit");
+    uint64_t index = raft_last_pos(raft).index;
+    struct node_export export = { .ready = node_export_end };
+    struct sim_proc *before = sim_proc_enter(scenario_host(s, leader)->proc);
+    node_export_begin(sim_host_node(scenario_host(s, leader)), &export);
+    sim_proc_enter(before);
     scenario_expect(s, strcmp(scenario_get(s, reader, "key").value, "new") == 0, "a stale read");
+    scenario_advance(s, 2 * STALL_MS);
+    scenario_expect(s, export.state.applied.index >= index, "a stale snapshot");
 
-    scenario_advance(s, STALL_MS);
     scenario_stall_disk(s, third, STALL_MS);
     grant(s, writer);
     scenario_expect(s, renewed_ttl_s(s, begin(s, reader, RENEWAL)) == TTL_S, "no such lease");
@@ -195,11 +202,26 @@ static void test_early_commit(struct scenario_run *s)
     scenario_expect(s, renewed_ttl_s(s, begin(s, reader, RENEWAL)) == 0, "it outlived its end");
 }
 
+/* Neither follower can sync what it was offered. */
+static void test_stuck_offer(struct scenario_run *s)
+{
+    Holdfastpb__ClusterStateRequest request = HOLDFASTPB__CLUSTER_STATE_REQUEST__INIT;
+    uint32_t leader = start(s, 20 * MS);
+    scenario_stall_disk(s, (leader + 1) % 3, 2000);
+    scenario_stall_disk(s, (leader + 2) % 3, 2000);
+    struct scenario_op *put = begin(s, leader, PUT);
+    scenario_advance(s, 20);
+    call(s, leader, "/holdfastpb.Operations/ClusterState", &request.base);
+    scenario_expect(s, !put->is_done, "the operator had to wait for a commit");
+    scenario_await(s, put);
+}
+
 const struct scenario scenarios_of_round_trips[] = {
     { "round-trip", "every request takes one round trip in 1+1+1", test_sites, 3 },
     { "round-trip-5", "the same in 2+2+1, wherever the first leader is", test_sites, 5 },
     { "round-trip-triangle", "each member pays only for its own distance", test_triangle, 3 },
     { "offer-acknowledged", "reads and renewals see a follower's commit", test_early_commit, 3 },
+    { "offer-stuck", "an offer that cannot commit blocks no leader RPC", test_stuck_offer, 3 },
     { 0 },
 };
 

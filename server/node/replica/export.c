@@ -21,7 +21,11 @@ void node_export_begin(struct node *node, struct node_export *x)
     x->source = NULL;
     x->kv = NULL;
     x->flushed_ms = 0;
-    x->index = machine_newest(node->machine)->applied.index; /* covers all acknowledged writes */
+    x->index = machine_newest(node->machine)->applied.index;
+    x->offered_index = raft_acknowledged_index(node->raft);
+    if (x->offered_index <= raft_commit_index(node->raft))
+        x->offered_index = 0;
+    x->began_ms = io_now_ms(node->io);
     list_push_back(&node->exports->waiting, &x->link);
     node_want_turn(node);
 }
@@ -99,10 +103,24 @@ static bool snapshot_open(struct node *node, struct node_export *x)
     return true;
 }
 
+/* A leader includes what its followers may have acknowledged, unless it cannot commit that. */
+static bool awaits_offer(const struct node *node, struct node_export *x)
+{
+    uint64_t applied = machine_newest(node->machine)->applied.index;
+    if (x->offered_index == 0)
+        return false;
+    if (applied < x->offered_index && node->status.role == RAFT_LEADER &&
+        io_now_ms(node->io) < x->began_ms + node->requests.timeout_ms)
+        return true;
+    x->offered_index = 0;
+    x->index = applied;
+    return false;
+}
+
 static bool is_ready(struct node *node, struct node_export *x)
 {
     uint64_t flushed = store_published(node->store)->applied.index;
-    if (x->index > flushed)
+    if (awaits_offer(node, x) || x->index > flushed)
         return false;
     if (x->flushed_ms == 0)
         x->flushed_ms = io_now_ms(node->io);

@@ -48,10 +48,10 @@ static void request_read(uint64_t from)
 
 static void report_repair(uint64_t from)
 {
-    rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT_RESULT,
+    rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
                                          .from = from,
                                          .term = raft_status(rig.raft).term,
-                                         .heartbeat_result.repair_id = 9 });
+                                         .append_result = { .match = 1, .repair_id = 9 } });
 }
 
 Test(raft_offer, goes_to_a_distant_member_once_only_its_disk_is_missing)
@@ -95,6 +95,17 @@ Test(raft_offer, is_not_made_to_a_member_that_awaits_repair)
     report_repair(2);
     write_durably();
     cr_assert_eq(raft_offer_for(rig.raft, raft_member(rig.raft, 2), 2), 0);
+}
+
+Test(raft_offer, is_not_made_to_a_silent_member)
+{
+    lead("123");
+    for (int i = 0; i < 2; i++) {
+        rig_tick(&rig, rig.options.election_timeout_ms / 2);
+        rig_heartbeat_ack(&rig, 3, rig.raft->round);
+    }
+    write_durably();
+    cr_assert_eq(raft_acknowledged_index(rig.raft), 1);
 }
 
 Test(raft_offer, is_covered_by_a_read_that_needs_no_round)
