@@ -52,7 +52,9 @@ class System:
 
 
 class Node:
-    def __init__(self, system, directory, slot):
+    def __init__(self, system, directory, slot, space):
+        self.address = f"10.0.0.{slot + 1}" if space else "127.0.0.1"
+        self.prefix = ["nsenter", f"--net={space}"] if space else []
         self.name = f"n{slot + 1}"
         self.program = system.program
         self.scheme = system.transport.scheme
@@ -64,11 +66,11 @@ class Node:
 
     @property
     def endpoint(self):
-        return f"127.0.0.1:{self.client_port}"
+        return f"{self.address}:{self.client_port}"
 
     @property
     def peer_url(self):
-        return f"{self.scheme}://127.0.0.1:{self.peer_port}"
+        return f"{self.scheme}://{self.address}:{self.peer_port}"
 
     @property
     def log_path(self):
@@ -81,7 +83,7 @@ class Node:
     def start(self):
         client_url = f"{self.scheme}://{self.endpoint}"
         command = [
-            self.program, "--name", self.name,
+            *self.prefix, self.program, "--name", self.name,
             "--data-dir", os.path.join(self.directory, self.name),
             "--listen-client-urls", client_url, "--advertise-client-urls", client_url,
             "--listen-peer-urls", self.peer_url,
@@ -115,11 +117,11 @@ class Node:
 class Cluster:
     """A context manager for three nodes in a fresh directory. Entering it waits for a leader."""
 
-    def __init__(self, system, directory, ctl):
+    def __init__(self, system, directory, ctl, spaces=None):
         self.system = system
         self.directory = directory
         self.ctl = ctl
-        self.nodes = [Node(system, directory, slot) for slot in range(NODES)]
+        self.nodes = [Node(system, directory, slot, spaces and spaces[slot]) for slot in range(NODES)]
         members = ",".join(f"{n.name}={n.peer_url}" for n in self.nodes)
         for node in self.nodes:
             node.flags = ["--initial-cluster", members, *FLAGS, *system.transport.node_flags]

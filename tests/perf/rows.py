@@ -90,7 +90,13 @@ SCENARIOS = (
           load_keys=200_000),
 )
 
-NAMES = (LIMIT, *(w.name for s in SCENARIOS for w in s.workloads), *LONG)
+SITES_RTT_MS = 60
+SITES_GET_AMONG_PUTS = "sites-get-among-puts"
+SITES = tuple(Workload(name, bench, 4, 50, keys=1000, more=("--rate", 200)) for name, bench in (
+    ("sites-put", "put"), ("sites-txn", "txn"), ("sites-get", "get"), (SITES_GET_AMONG_PUTS, "get"),
+    ("sites-keep-alive", "keep-alive")))
+
+NAMES = (LIMIT, *(w.name for s in SCENARIOS for w in s.workloads), *(w.name for w in SITES), *LONG)
 
 
 @dataclass(frozen=True)
@@ -148,6 +154,13 @@ TABLES = {
         Row("16 watches from an old revision: events", "watch-old", "events_per_s", "/s"),
         rate("renewals of 100,000 leases, 1,000 in flight", "keep-alive"),
         rate("lock and unlock of 1,000 names, 64 in flight", "lock"),
+    ),
+    f"Median latency at a follower, with three sites {SITES_RTT_MS} ms apart": (
+        median("put", "sites-put"),
+        median("compare-and-swap", "sites-txn"),
+        median("linearizable get", "sites-get"),
+        median("linearizable get among puts", SITES_GET_AMONG_PUTS),
+        median("lease renewal", "sites-keep-alive"),
     ),
     "Bytes written per member, for each byte of key and value": tuple(
         Row(f"random values of {size:,} bytes", f"written-{size}", "written_per_byte", "")

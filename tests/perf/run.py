@@ -23,8 +23,8 @@ class Session:
         return load.Bench(self.options.bench, self.pair + 1,
                           cluster.system.transport.client_flags if cluster else [])
 
-    def cluster(self, system):
-        return Cluster(system, os.path.join(self.options.dir, "data"), self.options.ctl)
+    def cluster(self, system, spaces=None):
+        return Cluster(system, os.path.join(self.options.dir, "data"), self.options.ctl, spaces)
 
     def is_chosen(self, name):
         return name in self.options.workloads

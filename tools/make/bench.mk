@@ -16,7 +16,7 @@ bench-compare: SCALE   := 1
 bench-compare: TARGET  := leader
 bench-compare: DIR     := build/perf
 bench-compare: all ## compare throughput, latency and CPU time with etcd
-	+@$(if $(ETCD)$(filter holdfast,$(ONLY)),,$(BUILD) peers)
+	+@$(BUILD) $(B)/jepsen/wire $(if $(ETCD)$(filter holdfast,$(ONLY)),,peers)
 	@tests/perf/compare --build $(B) --pairs $(PAIRS) --seconds $(SECONDS) --scale $(SCALE) \
 		--target $(TARGET) --dir $(DIR) $(if $(ETCD),--etcd $(ETCD)) \
 		$(if $(WORKLOADS),--workloads '$(WORKLOADS)') $(if $(ONLY),--only $(ONLY)) \
