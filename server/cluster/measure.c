@@ -319,8 +319,9 @@ static void schedule(struct node *node)
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
 
-/* A commit offer saves a round trip, but makes reads wait for a journal write at either end. */
-static void distances_update(struct node *node)
+/* A commit offer saves a round trip, but makes reads wait for a journal write at either end. It
+ * is also one more message, which a congested link cannot afford. */
+static void distances_update(struct node *node, uint64_t now_us)
 {
     struct node_measure *s = node->measure;
     if (machine_state(node->machine)->feature_level < MACHINE_LEVEL_OFFERS)
@@ -331,8 +332,11 @@ static void distances_update(struct node *node)
         if (link->id == 0)
             continue;
         uint32_t us = least_us(link);
-        raft_set_distant(node->raft, link->id,
-                         us != UNANSWERED && us > max_u64(min_us, link->report.disk_us));
+        uint64_t usual_us = link_us(node, link->id, now_us, &peak_us);
+        bool is_congested = placement_is_slower(usual_us, us) ||
+                            usual_us >= 1000ull * node->options.election_timeout_ms / 2;
+        bool is_far = us != UNANSWERED && us > max_u64(min_us, link->report.disk_us);
+        raft_set_distant(node->raft, link->id, is_far && !is_congested);
     }
 }
 
@@ -347,7 +351,7 @@ static void on_timer(void *owner)
     s->sampled_end_us = disk.ended_us;
     s->lags_us[s->seq % MEASURE_SAMPLES] = figure_of(now_us - min_u64(now_us, 1000 * s->due_ms));
     links_follow_config(node);
-    distances_update(node);
+    distances_update(node, now_us);
     node_measure_ping(node);
     schedule(node);
 }

@@ -176,6 +176,7 @@ static void test_early_commit(struct scenario_run *s)
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     revoke.id = LEASE;
     sim_net_link(&s->sim->net, writer, leader)->slow_us = 300 * MS;
+    scenario_advance(s, MEASURED_MS);
 
     scenario_stall_disk(s, third, STALL_MS);
     scenario_put(s, writer, "key", "new");
