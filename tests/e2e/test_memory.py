@@ -131,6 +131,7 @@ def test_watches_of_a_large_revision_share_one_memory_limit():
         for i in range(limit // MB):
             client.put(b"k%d" % i, bytes(MB))
         revision = client.delete(b"k", range_end=b"l").header.revision
+        client.channel.close()  # or gRPC may reuse its dead connection for the watcher
         node.stop()
         node.start().wait_ready()
         before = peak = anon_bytes(node)
