@@ -93,7 +93,7 @@ SCENARIOS = (
 SITES_RTT_MS = 60
 SITES_GET_AMONG_PUTS = "sites-get-among-puts"
 SITES = tuple(Workload(name, bench, 4, 50, keys=1000, more=("--rate", 200)) for name, bench in (
-    ("sites-put", "put"), ("sites-txn", "txn"), ("sites-get", "get"), (SITES_GET_AMONG_PUTS, "get"),
+    ("sites-txn", "txn"), ("sites-put", "put"), ("sites-get", "get"), (SITES_GET_AMONG_PUTS, "get"),
     ("sites-keep-alive", "keep-alive")))
 
 NAMES = (LIMIT, *(w.name for s in SCENARIOS for w in s.workloads), *(w.name for w in SITES), *LONG)

@@ -58,7 +58,8 @@ def run_sites(session, systems):
         return
     for system in systems if wanted else ():
         with network(session.options.build) as spaces, session.cluster(system, spaces) as cluster:
-            run.load_keys(session, cluster, wanted[0].keys, wanted[0].value_bytes)
             run.grant_leases(session, cluster, wanted[0].keys)
             for workload in wanted:
+                if workload.bench == "get":  # the compares, which come first, expect no keys
+                    run.load_keys(session, cluster, workload.keys, workload.value_bytes)
                 measure(session, cluster, workload)
