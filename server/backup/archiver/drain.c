@@ -164,6 +164,8 @@ static const char *obstacle(const struct archive *a)
         return a->drain.job.last_error.message;
     if (why[0] != '\0')
         return why;
+    if (a->drain.awaited_index != 0)
+        return "a follower may have acknowledged writes that this leader has not committed";
     return is_restorable(archive_slot(a)) ? "the repository did not respond in time"
                                           : "the timeline has no complete base backup";
 }
@@ -172,11 +174,12 @@ static void finish(struct archive *a)
 {
     struct drain *d = &a->drain;
     d->step = DRAIN_OVER;
-    if (d->archived < d->target)
+    uint64_t last = max_u64(d->target, d->awaited_index);
+    if (d->archived < last)
         LOG_WARNF("shutting down with changes that are not archived; keep the data directory until "
                   "a running member has archived them",
                   log_number("repository", a->options.position + 1),
-                  log_number("first-index", d->archived + 1), log_number("last-index", d->target),
+                  log_number("first-index", d->archived + 1), log_number("last-index", last),
                   log_text("why", obstacle(a)));
 }
 
