@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "storage/snapshot/compress.h"
 #include "storage/snapshot/switch.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/reseal.h"
@@ -168,6 +169,21 @@ static struct slice copy_of(const struct chunk *chunk)
     return slice_of(copy, chunk->size);
 }
 
+/* Compresses a chunk, and XORs the rest of the input into the frame. */
+static void frame_check(struct fuzz_reader *r, struct chunk chunk)
+{
+    uint8_t *plain;
+    size_t size;
+    if (chunk.size >= SNAPSHOT_HEADER_BYTES)
+        chunk.size = snapshot_compress(chunk.bytes, chunk.size);
+    for (size_t i = 0; i < chunk.size; i++)
+        chunk.bytes[i] ^= fuzz_u8(r);
+    struct slice frame = copy_of(&chunk);
+    if (snapshot_decompress(frame, &plain, &size) == SNAPSHOT_OK)
+        free(plain);
+    free((void *)(uintptr_t)frame.data);
+}
+
 static void chunk_run(struct slice input)
 {
     struct fuzz_reader r = { input };
@@ -189,6 +205,7 @@ static void chunk_run(struct slice input)
         arena_done(&arena);
     }
     free((void *)(uintptr_t)bytes.data);
+    frame_check(&r, chunk);
 }
 
 static void chunk_seeds(fuzz_seed_fn *add, void *owner)

@@ -312,6 +312,7 @@ void sim_check_turn(struct sim_host *h)
     check_fence(h, node);
     damage_clear_if_repaired(h, node);
     check_halted(h, node);
+    check_offers(h, node);
     if (raft_status(node->raft).role == RAFT_LEADER)
         check_leader(h, node);
     bool has_changed = !v->is_known || v->role != node->status.role || v->term != node->status.term;

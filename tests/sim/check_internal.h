@@ -117,6 +117,7 @@ void check_config_learn(struct sim_check *check, struct check_timeline *timeline
 void check_promises(struct sim_host *h, const struct node_debug_state *node, bool is_first);
 void check_commit(struct sim_host *h, const struct check_timeline *timeline, struct raft_pos pos);
 void check_halted(struct sim_host *h, const struct node_debug_state *node);
+void check_offers(struct sim_host *h, const struct node_debug_state *node);
 void check_election(struct sim_host *h, const struct node_debug_state *node);
 void check_quorum_done(struct sim_check *check);
 

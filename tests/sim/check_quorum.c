@@ -193,6 +193,21 @@ void check_halted(struct sim_host *h, const struct node_debug_state *node)
         sim_fail(h->sim, "%s uses its damaged store", h->name);
 }
 
+/* R3. A forbidden offer loses data only after several further faults, so it is caught as it is
+ * made. */
+void check_offers(struct sim_host *h, const struct node_debug_state *node)
+{
+    const struct raft *r = node->raft;
+    if (r->role != RAFT_LEADER || r->offered == 0)
+        return;
+    if (r->log.commit < r->term_first_index)
+        sim_fail(h->sim, "%s has an offer from before its term's first commit", h->name);
+    if (r->config.index > r->log.commit && r->offered >= r->config.index)
+        sim_fail(h->sim, "%s offered a membership change", h->name);
+    if (raft_witness_half(r))
+        sim_fail(h->sim, "%s made an offer in a term won with the witness", h->name);
+}
+
 /* ---- recording votes and durable entries ---- */
 
 static void note_vote(struct sim_host *h, struct check_member *m, const struct raft *r,

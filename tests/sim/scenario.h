@@ -38,10 +38,11 @@ extern const struct scenario scenarios_of_users[];
 extern const struct scenario scenarios_of_root_user[];
 extern const struct scenario scenarios_of_upgrades[];
 extern const struct scenario scenarios_of_budgets[];
-extern const struct scenario scenarios_of_archiving[]; /* with an archive */
-extern const struct scenario scenarios_of_standbys[];  /* with an archive */
-extern const struct scenario scenarios_of_integrity[]; /* likewise */
-extern const struct scenario scenarios_of_forcing[];   /* likewise */
+extern const struct scenario scenarios_of_archiving[];            /* with an archive */
+extern const struct scenario scenarios_of_archived_round_trips[]; /* likewise */
+extern const struct scenario scenarios_of_standbys[];             /* with an archive */
+extern const struct scenario scenarios_of_integrity[];            /* likewise */
+extern const struct scenario scenarios_of_forcing[];              /* likewise */
 extern const struct scenario scenarios_of_regions[];   /* with an archive and a second region */
 extern const struct scenario scenarios_of_streaming[]; /* whose standbys stream from the members */
 extern const struct scenario scenarios_of_groups[];    /* whose standbys have different data */

@@ -1,8 +1,11 @@
 /* One round trip at every member, and what a follower's early commit means for the leader. */
+#include "auth.pb-c.h"
+#include "cluster.pb-c.h"
 #include "lease.pb-c.h"
 #include "operations.pb-c.h"
 #include "server/cluster/measure.h"
 #include "server/node/inspect.h"
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/fake_witness.h"
 #include "tests/sim/scenario.h"
 #include "tests/sim/timing.h"
@@ -15,6 +18,7 @@ enum {
     LOCAL_US = 1000, /* a journal write, and the client's own round trip */
     MEASURED_MS = (MEASURE_SAMPLES + 2) * MEASURE_INTERVAL_MS,
     PLACED_MS = 10000,
+    STALL_MS = 800,
 };
 
 enum kind { GET, RENEWAL, PUT, TXN, KINDS };
@@ -164,21 +168,24 @@ static int64_t renewed_ttl_s(struct scenario_run *s, struct scenario_op *op)
     return ttl_s;
 }
 
-/* The writer's acknowledgements are slow. The third member confirms the leader promptly, but its
- * disk is stalled. */
+/* Slows the writer's acknowledgements. The third member confirms the leader promptly, but its disk
+ * is stalled. */
+static void delay_commit(struct scenario_run *s, uint32_t leader, uint32_t writer)
+{
+    sim_net_link(&s->sim->net, writer, leader)->slow_us = 300 * MS;
+    scenario_advance(s, MEASURED_MS);
+    scenario_stall_disk(s, scenario_other(s, leader, writer), STALL_MS);
+}
+
 static void test_early_commit(struct scenario_run *s)
 {
-    enum { STALL_MS = 800 };
     uint32_t leader = start(s, 20 * MS);
     uint32_t writer = scenario_other(s, leader, leader);
     uint32_t third = scenario_other(s, leader, writer);
     uint32_t reader = prng_below(&s->rng, 2) ? leader : third;
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     revoke.id = LEASE;
-    sim_net_link(&s->sim->net, writer, leader)->slow_us = 300 * MS;
-    scenario_advance(s, MEASURED_MS);
-
-    scenario_stall_disk(s, third, STALL_MS);
+    delay_commit(s, leader, writer);
     scenario_put(s, writer, "key", "new");
     if (scenario_has_failed(s))
         return;
@@ -203,6 +210,91 @@ static void test_early_commit(struct scenario_run *s)
     scenario_expect(s, renewed_ttl_s(s, begin(s, reader, RENEWAL)) == 0, "it outlived its end");
 }
 
+static void test_early_auth(struct scenario_run *s)
+{
+    Etcdserverpb__AuthDisableRequest disable = ETCDSERVERPB__AUTH_DISABLE_REQUEST__INIT;
+    Etcdserverpb__AuthEnableRequest enable = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
+    Holdfastpb__ClusterStateRequest state = HOLDFASTPB__CLUSTER_STATE_REQUEST__INIT;
+    uint32_t leader = start(s, 20 * MS);
+    uint32_t writer = scenario_other(s, leader, leader);
+    scenario_enable_auth(s);
+    scenario_login(s, leader, true);
+    call(s, leader, "/etcdserverpb.Auth/AuthDisable", &disable.base);
+    s->token = NULL;
+    delay_commit(s, leader, writer);
+    call(s, writer, "/etcdserverpb.Auth/AuthEnable", &enable.base);
+    struct scenario_op *op =
+        scenario_begin(s, leader, "/holdfastpb.Operations/ClusterState", &state.base);
+    scenario_expect(s, !scenario_await(s, op)->is_ok, "an anonymous client was served");
+    scenario_login(s, leader, true);
+    call(s, leader, "/etcdserverpb.Auth/AuthDisable", &disable.base);
+    s->token = NULL;
+}
+
+/* Only the leader can reach the repository, and it stops before it knows of the commit. */
+static void test_early_drain(struct scenario_run *s)
+{
+    fake_repository_heal(s->sim->fake_repository);
+    uint32_t leader = start(s, 20 * MS);
+    uint32_t writer = scenario_other(s, leader, leader);
+    delay_commit(s, leader, writer);
+    int64_t revision = scenario_put(s, writer, "key", "value");
+    if (scenario_has_failed(s))
+        return;
+    for (uint32_t i = 0; i < node_count(s); i++)
+        scenario_host(s, i)->is_cut_off = i != leader;
+    sim_host_terminate(scenario_host(s, leader));
+    while (sim_host_node(scenario_host(s, leader)) && !scenario_has_failed(s))
+        scenario_advance(s, 10);
+    scenario_expect(s, fake_repository_restore(s->sim).revision >= revision, "it is not archived");
+    for (uint32_t i = 0; i < node_count(s); i++)
+        scenario_host(s, i)->is_cut_off = false;
+}
+
+/* ---- offers that must not be made or kept; check_quorum.c has the assertions ---- */
+
+static void test_unsynced(struct scenario_run *s)
+{
+    uint32_t leader = start(s, 20 * MS);
+    uint32_t writer = scenario_other(s, leader, leader);
+    for (int i = 0; i < 2; i++) {
+        scenario_stall_disk(s, i == 0 ? leader : writer, STALL_MS / 4);
+        scenario_stall_disk(s, scenario_other(s, leader, writer), STALL_MS / 4);
+        scenario_put(s, writer, "key", "value");
+        scenario_advance(s, STALL_MS);
+    }
+}
+
+static void test_new_term(struct scenario_run *s)
+{
+    uint32_t leader = start(s, 20 * MS);
+    uint32_t other = scenario_other(s, leader, leader);
+    scenario_put(s, other, "key", "value");
+    scenario_isolate(s, leader);
+    scenario_put(s, scenario_leader_except(s, leader), "key", "value");
+}
+
+static void test_change(struct scenario_run *s)
+{
+    Etcdserverpb__MemberAddRequest add = ETCDSERVERPB__MEMBER_ADD_REQUEST__INIT;
+    char *url = "http://10.9.9.9:2380";
+    add.peerurls = &url;
+    add.n_peerurls = 1;
+    add.islearner = true;
+    call(s, start(s, 20 * MS), "/etcdserverpb.Cluster/MemberAdd", &add.base);
+}
+
+/* The members of the surviving half are far enough apart for offers. */
+static void test_witness_term(struct scenario_run *s)
+{
+    set_link(s, 0, 2, 20 * MS);
+    start(s, 20 * MS);
+    scenario_isolate(s, 1);
+    scenario_isolate(s, 3);
+    scenario_advance(s, PLACED_MS);
+    scenario_put(s, 0, "key", "value");
+}
+
 /* Neither follower can sync what it was offered. */
 static void test_stuck_offer(struct scenario_run *s)
 {
@@ -223,11 +315,22 @@ const struct scenario scenarios_of_round_trips[] = {
     { "round-trip-triangle", "each member pays only for its own distance", test_triangle, 3 },
     { "offer-acknowledged", "reads and renewals see a follower's commit", test_early_commit, 3 },
     { "offer-stuck", "an offer that cannot commit blocks no leader RPC", test_stuck_offer, 3 },
+    { "offer-auth", "leader RPCs see the permissions that a follower committed", test_early_auth,
+      3 },
+    { "offer-unsynced", "an offer needs the disks of both members", test_unsynced, 3 },
+    { "offer-term", "offers lapse with the term, until its first commit", test_new_term, 3 },
+    { "offer-change", "a membership change is not offered", test_change, 3 },
+    { 0 },
+};
+
+const struct scenario scenarios_of_archived_round_trips[] = {
+    { "offer-drain", "a stopping leader archives a follower's commit", test_early_drain, 3 },
     { 0 },
 };
 
 const struct scenario scenarios_of_site_round_trips[] = {
     { "round-trip-2", "every request takes one round trip with two sites", test_sites, 2 },
     { "round-trip-4", "the same with two members per site", test_sites, 4 },
+    { "offer-witness", "a term won with the witness has no offers", test_witness_term, 4 },
     { 0 },
 };
