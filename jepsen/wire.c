@@ -187,7 +187,8 @@ static void carry(struct link *link, uint32_t to, const uint8_t *bytes, size_t s
         deliver(to, bytes, size);
         return;
     }
-    if (link->queued_bytes + size > QUEUE_BYTES_MAX || heap_count == PACKETS_MAX)
+    uint64_t path_bytes = link->kbit * link->delay_us / 8000;
+    if (link->queued_bytes + size > path_bytes + QUEUE_BYTES_MAX || heap_count == PACKETS_MAX)
         return;
     struct packet *p = malloc(sizeof *p + size);
     if (!p)

@@ -192,15 +192,15 @@ class Cluster:
             time.sleep(0.05)
         raise Aborted(f"{self.system.name}: no leader within {START_S} s; see {self.directory}")
 
-    def wait_applied(self):
+    def wait_applied(self, timeout_s=START_S):
         """Polls until no member lags behind the others."""
-        deadline = time.monotonic() + START_S
+        deadline = time.monotonic() + timeout_s
         while time.monotonic() < deadline:
             revisions = [status["header"]["revision"] for _, status in self.statuses()]
             if len(revisions) == NODES and len(set(revisions)) == 1:
                 return
             time.sleep(0.05)
-        raise Aborted(f"{self.system.name}: a member did not catch up within {START_S} s")
+        raise Aborted(f"{self.system.name}: a member did not catch up within {timeout_s} s")
 
     def endpoints(self):
         return ",".join(n.endpoint for n in self.nodes)

@@ -90,13 +90,14 @@ SCENARIOS = (
           load_keys=200_000),
 )
 
-SITES_RTT_MS = 60
+SITES_RTT_MS, SITES_MBIT = 60, 400
+SITES_JOIN = "sites-join"
 SITES_GET_AMONG_PUTS = "sites-get-among-puts"
 SITES = tuple(Workload(name, bench, 4, 50, keys=1000, more=("--rate", 200)) for name, bench in (
     ("sites-txn", "txn"), ("sites-put", "put"), ("sites-get", "get"), (SITES_GET_AMONG_PUTS, "get"),
     ("sites-keep-alive", "keep-alive")))
 
-NAMES = (LIMIT, *(w.name for s in SCENARIOS for w in s.workloads), *(w.name for w in SITES), *LONG)
+NAMES = (LIMIT, *(w.name for s in SCENARIOS for w in s.workloads), *(w.name for w in SITES), SITES_JOIN, *LONG)
 
 
 @dataclass(frozen=True)
@@ -161,6 +162,9 @@ TABLES = {
         median("linearizable get", "sites-get"),
         median("linearizable get among puts", SITES_GET_AMONG_PUTS),
         median("lease renewal", "sites-keep-alive"),
+    ),
+    f"Adding a member over {SITES_MBIT} Mbit/s, {SITES_RTT_MS} ms away": (
+        Row("1 GB of incompressible data, which fills the link for 20 s", SITES_JOIN, "join_s", "s"),
     ),
     "Bytes written per member, for each byte of key and value": tuple(
         Row(f"random values of {size:,} bytes", f"written-{size}", "written_per_byte", "")

@@ -40,7 +40,7 @@ class Session:
         self.results.add(system, self.pair, workload, metrics, raw)
         summary = ", ".join(f"{name} {value:,.4g}" for name, value in metrics.items()
                          if name in ("ops_per_s", "p50_ms", "p99_ms", "cpu_us", "anonymous_mb",
-                                     "first_get_ms", "gap_ms", "total_p50_ms",
+                                     "first_get_ms", "gap_ms", "join_s", "total_p50_ms",
                                      "events_per_s", "event_cpu_us", "written_per_byte") or
                          name == "errors" and value)
         self.log(f"pair {self.pair + 1}: {system}: {workload}: {summary}")
@@ -57,11 +57,11 @@ def median(value):
     return value["p50"] if isinstance(value, dict) else value
 
 
-def load_keys(session, cluster, keys, value_bytes):
+def load_keys(session, cluster, keys, value_bytes, in_flight=64):
     """Puts each key once, in random order."""
     session.check_setup(session.bench(cluster).run(
         cluster.target(session.options.target), cluster.pids(), "load",
-        ["--connections", 16, "--in-flight", 64, "--keys", keys, "--value-bytes", value_bytes,
+        ["--connections", 16, "--in-flight", in_flight, "--keys", keys, "--value-bytes", value_bytes,
          "--warm-up", 0]))
 
 

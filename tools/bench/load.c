@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "tools/bench/response.h"
 
 enum {
@@ -164,6 +165,17 @@ static bool put_next(struct bench_load *l, struct bench_slot *s, uint64_t key,
     return true;
 }
 
+/* Unlike a single value, a whole snapshot would compress well if the value were repeated. */
+static bool load_next(struct bench_load *l, struct bench_slot *s, struct bench_load_request *r)
+{
+    if (!put_next(l, s, l->order[l->next++ % l->options->keys], r))
+        return false;
+    uint8_t *end = s->put.bytes.data + s->put.bytes.size;
+    for (size_t left = l->options->value_bytes; left >= 8; left -= 8)
+        put_le64(end - left, prng_next(&l->prng));
+    return true;
+}
+
 /* Encodes the read request of the workload; only the key changes later. */
 static bool read_template(const struct bench_load *l, struct bench_slot *s)
 {
@@ -289,7 +301,7 @@ bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_reques
     case BENCH_PUT_ONE:
         return put_next(l, s, 0, ret_request);
     case BENCH_LOAD:
-        return put_next(l, s, l->order[l->next++ % l->options->keys], ret_request);
+        return load_next(l, s, ret_request);
     case BENCH_GET:
     case BENCH_GET_SERIALIZABLE:
         return read_next(l, s, random_key(l), ret_request);
