@@ -59,8 +59,9 @@ class Node:
         self.program = system.program
         self.scheme = system.transport.scheme
         self.directory = directory
-        self.client_port = system.first_port + 2 * slot
+        self.client_port = system.first_port + 3 * slot
         self.peer_port = self.client_port + 1
+        self.http_port = self.client_port + 2
         self.flags = []
         self.process = None
 
@@ -86,6 +87,8 @@ class Node:
             *self.prefix, self.program, "--name", self.name,
             "--data-dir", os.path.join(self.directory, self.name),
             "--listen-client-urls", client_url, "--advertise-client-urls", client_url,
+            # Otherwise etcd serves gRPC over TLS through Go's HTTP server, which is much slower.
+            "--listen-client-http-urls", f"{self.scheme}://{self.address}:{self.http_port}",
             "--listen-peer-urls", self.peer_url,
             "--initial-advertise-peer-urls", self.peer_url, *self.flags]
         with open(self.log_path, "ab") as log:
@@ -152,7 +155,7 @@ class Cluster:
 
     @staticmethod
     def check_ports(node):
-        for port in (node.client_port, node.peer_port):
+        for port in (node.client_port, node.peer_port, node.http_port):
             with socket.socket() as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 try:

@@ -134,7 +134,7 @@ static void on_response_data(struct bench_call *call, struct slice bytes)
 /* grpc-go answers data with a window update and a ping, unless a ping is still outstanding. */
 static bool ping(struct bench_session *s)
 {
-    static const uint8_t payload[8] = { 0 };
+    static const uint8_t payload[8] = { 2, 4, 16, 16, 9, 14, 7, 7 };
     struct bench_control frame = { .type = NGHTTP2_PING, .payload = { payload, sizeof payload } };
     s->awaits_pong = true;
     return bench_session_control(s, &frame);
