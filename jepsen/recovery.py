@@ -5,7 +5,7 @@ import json
 import os
 import re
 
-from harness.cluster import HOLDFASTCTL, run, wait_until
+from harness.cluster import run, wait_until
 from testbed import TIMEOUT_S, Host
 
 ARCHIVED = "base backup complete"
@@ -30,6 +30,7 @@ class DisasterRecovery:
         for standby in self.standbys:  # the first one replicates from the archive only
             source = self.url if standby is self.standbys[0] else members
             standby.flags += ["--standby-of", source, "--initial-cluster", group]
+            standby.program = testbed.kind.next_program or standby.program  # they are upgraded first
             standby.start()
 
     @staticmethod
@@ -81,7 +82,8 @@ class DisasterRecovery:
 
     def drill(self):
         """Runs a restore drill. Returns the restored revision (0 on failure) and the drill's output."""
-        done = run([HOLDFASTCTL, "backup", "drill", "--repository", self.url], check=False,
+        ctl = os.path.join(os.path.dirname(self.standbys[0].program), "holdfastctl")
+        done = run([ctl, "backup", "drill", "--repository", self.url], check=False,
                    timeout_s=10 * TIMEOUT_S)
         output = (done.stdout + done.stderr).decode()
         passed = re.search(r"Passed +revision (\d+)", output)

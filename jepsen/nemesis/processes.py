@@ -105,6 +105,19 @@ def rolling_upgrade(testbed, rng):
     yield f"new: {names([n for n in nodes if n.program == testbed.kind.next_program])}"
 
 
+@fault(needs="next", holdfast_only=True)
+def finish_upgrade(testbed, _):
+    """Upgrades the remaining members and raises the feature level, after which none can go back."""
+    testbed.kind.program = testbed.kind.next_program
+    for n in testbed.nodes:
+        if n.program != testbed.kind.program:
+            n.end(signal.SIGTERM)
+            n.program = testbed.kind.program
+            start([n])
+            wait_serving(n)
+    yield (testbed.ctl(testbed.endpoints, "upgrade", "finish") or "refused").strip()
+
+
 def group_enter(group, pid):
     with open(f"{group}/cgroup.procs", "w", encoding="ascii") as procs:
         procs.write(str(pid))
