@@ -43,6 +43,7 @@ enum {
      * do so again. More resets than that are a flood (CVE-2023-44487). */
     HTTP2_RESET_BURST_MIN = 40 * 1000,
     HTTP2_RESETS_PER_S = 10 * 1000,
+    HTTP2_PROBE_BYTES = 32 << 10,      /* half of grpc-go's initial window */
     HTTP2_OUT_REUSE_BYTES = 4096,      /* stream buffers up to this size are reused */
     HTTP2_UNCHARGED_BYTES = 48 * 1024, /* an idle session and a few streams */
 };
@@ -151,11 +152,13 @@ struct http2 {
     uint64_t progress_ms;         /* when output was last sent, or was first queued */
     uint64_t ping_ms;             /* when our outstanding ping was sent; 0: none */
     uint64_t client_ping_ms;      /* when the client's last ping arrived */
+    uint64_t probe_bytes;         /* of DATA, since the bandwidth probe arrived */
     uint64_t reset_ms;            /* when we last reset a stream; 0: never */
     uint32_t header_bytes;        /* size of the header list being received */
     uint8_t oversized_lists;      /* number of oversized header lists */
     uint8_t ping_strikes;
     bool strikes_reset;    /* something was sent since the client's last ping */
+    bool holds_probe;      /* its acknowledgement waits for other output */
     bool settings_seen;    /* the client's first SETTINGS frame has arrived */
     bool trailers_indexed; /* see http2_send.c */
     bool closing;          /* the final GOAWAY is queued */

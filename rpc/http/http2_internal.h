@@ -35,4 +35,8 @@ void http2_stream_drained(struct http2_stream *s);
 /* Discards the queued output of a closing stream, and ends its HTTP request if it has one. */
 void http2_stream_detach(struct http2_stream *s);
 
+/* Queues the acknowledgement of a held bandwidth probe if it is due, and then returns 1.
+ * Otherwise returns 0 or an nghttp2 error. */
+int http2_probe_release(struct http2 *h);
+
 #endif

@@ -351,6 +351,17 @@ bool h2_client_ping(struct h2_client *c)
     return h2_client_flush(c) && nghttp2_submit_ping(c->ng, NGHTTP2_FLAG_NONE, NULL) == 0;
 }
 
+bool h2_client_probe(struct h2_client *c)
+{
+    static const uint8_t payload[8] = { 2, 4, 16, 16, 9, 14, 7, 7 };
+    return h2_client_flush(c) && nghttp2_submit_ping(c->ng, NGHTTP2_FLAG_NONE, payload) == 0;
+}
+
+size_t h2_client_pongs(const struct h2_client *c)
+{
+    return c->pongs;
+}
+
 bool h2_client_settings(struct h2_client *c, const nghttp2_settings_entry *entries, size_t count)
 {
     return nghttp2_submit_settings(c->ng, NGHTTP2_FLAG_NONE, entries, count) == 0;

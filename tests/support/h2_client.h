@@ -60,6 +60,8 @@ int32_t h2_client_call(struct h2_client *c, const struct h2_request *request, st
 bool h2_client_data(struct h2_client *c, int32_t id, struct slice bytes, bool end);
 bool h2_client_reset(struct h2_client *c, int32_t id, uint32_t code);
 bool h2_client_ping(struct h2_client *c);
+bool h2_client_probe(struct h2_client *c); /* grpc-go's ping for estimating the bandwidth */
+size_t h2_client_pongs(const struct h2_client *c);
 bool h2_client_settings(struct h2_client *c, const nghttp2_settings_entry *entries, size_t count);
 
 /* Sends what is queued, without reading. */
