@@ -80,6 +80,22 @@ ALL_LDLIBS   := -lcurl $(ALL_LDLIBS)
 $(PROGRAMS:%=$(B)/%): $(B)/obj/tools/release/runtime.o
 $(PROGRAMS:%=$(B)/%): private ALL_LDFLAGS += -static-pie \
 	-Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
+# Profile-guided optimisation (tools/release/train). Only branches are counted, since values include
+# addresses. The seed and the function IDs would otherwise depend on the time and the directory.
+$(B)/obj/%.o: private ALL_CFLAGS += -frandom-seed=$< --param=profile-func-internal-id=1
+ifdef TRAIN
+ALL_CFLAGS  += -fprofile-arcs -g0
+ALL_LDFLAGS += -fprofile-arcs
+else
+ALL_CFLAGS  += -fprofile-use -fno-profile-values -fno-vpt -fprofile-partial-training -Wno-missing-profile
+# The profile changes the inlining, and with it the guesses behind these warnings.
+ALL_CFLAGS  += -Wno-maybe-uninitialized -Wno-format-truncation
+# Only the server is optimised at link time, which would defeat the tests' --wrap.
+ALL_CFLAGS  += -flto -ffat-lto-objects
+ALL_LDFLAGS += -fno-lto
+$(B)/obj/tools/%.o $(B)/obj/tests/%.o: private ALL_CFLAGS += -fno-lto
+$(B)/holdfastd: private ALL_LDFLAGS += -flto=auto
+endif
 endif
 
 PRODUCT := base proto raft storage rpc server $(addprefix tools/,client ctl bench check)

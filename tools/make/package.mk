@@ -1,6 +1,6 @@
 ##@ Installing and releasing (docs/install.md)
 
-.PHONY: manuals install docs static-deps image packages committed release test-package test-amd64 test-arm64 \
+.PHONY: manuals install docs static-deps train image packages committed release test-package test-amd64 test-arm64 \
 	test-systemd test-portable
 
 # Manual pages and shell completions are generated from the programs' own help. A cross build takes
@@ -51,14 +51,24 @@ build/%/sysroot/components.json: tools/release/sysroot | static-deps
 static-deps:
 	@tools/make/deps static
 
-# Builds for the architecture $*, regardless of the user's compiler and flags.
-BUILD_STATIC = $(BUILD) STATIC=1 B=build/$* NATIVE=build/$(HOST_ARCH) CC=build/$*/sysroot/cc \
-	PKG_CONFIG=build/$*/sysroot/pkg-config CPPFLAGS= LDFLAGS= LDLIBS= CFLAGS='-O2 -g -ffile-prefix-map=$(CURDIR)=.'
+# $(call build_static,ARCH,DIRECTORY) builds regardless of the user's compiler and flags.
+build_static = $(BUILD) STATIC=1 B=$(2) NATIVE=build/$(HOST_ARCH) CC=build/$(1)/sysroot/cc \
+	PKG_CONFIG=build/$(1)/sysroot/pkg-config CPPFLAGS= LDFLAGS= LDLIBS= CFLAGS='-O2 -g -ffile-prefix-map=$(CURDIR)=.'
+BUILD_STATIC = $(call build_static,$*,build/$*)
+
+$(B)/trained: tools/release/train $(B)/tests/perf/operations $(B)/holdfast-sim
+	@$< $(B) $(B)/..
+	@touch $@
+
+TRAINING := build/$(HOST_ARCH)/training
+train: build/$(HOST_ARCH)/sysroot/components.json
+	+@$(call build_static,$(HOST_ARCH),$(TRAINING)) TRAIN=1 $(TRAINING)/trained
 
 # Not phony, because make does not apply pattern rules to phony targets.
 static-%: build/%/sysroot/components.json
 	+@$(BUILD_STATIC) binaries manuals
 
+static-$(HOST_ARCH): train
 static-$(filter-out $(HOST_ARCH),amd64 arm64): static-$(HOST_ARCH)
 
 image: static-$(HOST_ARCH) ## build the container image for this machine, as an OCI layout in build/image
