@@ -15,6 +15,8 @@ class Comparison:
         self.row = row
         theirs, ours = ((label(system, tls), row.workload, row.metric) for system in (ETCD, HOLDFAST))
         self.theirs, self.ours = results.median(*theirs), results.median(*ours)
+        self.frozen = [results.median(*key[:2], "frozen_percent") if row.metric == "p99_ms" else None
+                       for key in (theirs, ours)]
         self.ratio = self.ratio_of(self.theirs, self.ours)
         theirs, ours = results.by_pair(*theirs), results.by_pair(*ours)
         ratios = (self.ratio_of(theirs[pair], ours[pair]) for pair in ours if pair in theirs)

@@ -1,9 +1,12 @@
 """Describes the benchmark machine (cores, kernel, file system), and reads process statistics from /proc."""
 
+import contextlib
 import os
 import platform
 import re
 import subprocess
+import threading
+import time
 
 IN_MEMORY = {"tmpfs", "ramfs", "devtmpfs"}
 
@@ -93,6 +96,35 @@ def anonymous_bytes(pid):
     with open(f"/proc/{pid}/status", encoding="utf-8") as status:
         found = re.search(r"^RssAnon:\s*(\d+) kB$", status.read(), re.MULTILINE)
     return 1024 * int(found[1]) if found else 0
+
+
+class Freezes(threading.Thread):
+    """Measures the share of time for which the whole machine stood still, as a throttled virtual machine does.
+    Nothing else delays a real-time thread by milliseconds. Without the privilege for one, `percent` is None."""
+
+    PERIOD_S, LATE_S = 0.004, 0.002
+    percent = None
+    is_over = False
+
+    def run(self):
+        with contextlib.suppress(PermissionError):
+            os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+            began = last = time.monotonic()
+            frozen_s = 0
+            while not self.is_over:
+                time.sleep(self.PERIOD_S)
+                before, last = last, time.monotonic()
+                late_s = last - before - self.PERIOD_S
+                frozen_s += late_s if late_s > self.LATE_S else 0
+                self.percent = 100 * frozen_s / (last - began)
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.is_over = True
+        self.join()
 
 
 def load_average():

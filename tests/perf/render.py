@@ -51,7 +51,8 @@ def markdown(heads, lines):
 
 def cells(comparison):
     unit = comparison.row.unit
-    return [measured(comparison.theirs, unit), measured(comparison.ours, unit), factor(comparison)]
+    theirs, ours = ("" if percent is None else f" ({percent:.0f}%)" for percent in comparison.frozen)
+    return [measured(comparison.theirs, unit) + theirs, measured(comparison.ours, unit) + ours, factor(comparison)]
 
 
 def table(title, table_rows, results):

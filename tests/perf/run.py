@@ -85,11 +85,14 @@ def written(session, cluster, workload):
 
 def measure(session, cluster, workload):
     seconds = session.options.seconds
-    raw = session.bench(cluster).run(
-        cluster.target(session.options.target), cluster.pids(), workload.bench,
-        [*workload.arguments(), "--seconds", seconds, "--warm-up", workload.warm_up_s],
-        seconds + load.EXTRA_S)
+    with machine.Freezes() as freezes:
+        raw = session.bench(cluster).run(
+            cluster.target(session.options.target), cluster.pids(), workload.bench,
+            [*workload.arguments(), "--seconds", seconds, "--warm-up", workload.warm_up_s],
+            seconds + load.EXTRA_S)
     metrics = load.metrics(raw)
+    if freezes.percent is not None:
+        metrics["frozen_percent"] = freezes.percent
     if workload.counts_bytes:
         metrics |= written(session, cluster, workload)
     session.record(cluster.system.name, workload.name, metrics, raw)

@@ -15,16 +15,18 @@ bench-compare: SECONDS := 5
 bench-compare: SCALE   := 1
 bench-compare: TARGET  := leader
 bench-compare: DIR     := build/perf
-bench-compare: all ## compare throughput, latency and CPU time with etcd
+bench-compare: all ## compare a release build's throughput, latency and CPU time with etcd
+	+@$(BUILD) static-$(HOST_ARCH)
 	+@$(BUILD) $(B)/jepsen/wire $(if $(ETCD)$(filter holdfast,$(ONLY)),,peers)
-	@tests/perf/compare --build $(B) --pairs $(PAIRS) --seconds $(SECONDS) --scale $(SCALE) \
+	@tests/perf/compare --build $(B) --server build/$(HOST_ARCH)/holdfastd \
+		--pairs $(PAIRS) --seconds $(SECONDS) --scale $(SCALE) \
 		--target $(TARGET) --dir $(DIR) $(if $(ETCD),--etcd $(ETCD)) \
 		$(if $(WORKLOADS),--workloads '$(WORKLOADS)') $(if $(ONLY),--only $(ONLY)) \
 		$(if $(CORES),--cores $(CORES)) $(if $(BASE_PORT),--base-port $(BASE_PORT)) \
 		$(if $(WRITE),--write) $(if $(TLS),--tls $(TLS))
 
 # This program measures complete members in the simulator.
-$(B)/tests/perf/operations: private ALL_LDFLAGS += $(SIM_WRAP)
+$(B)/tests/perf/operations: private ALL_LDFLAGS += $(SIM_WRAP) $(NEXT_WRAP)
 $(B)/tests/perf/operations: private ALL_LDLIBS += -lcriterion
 $(B)/tests/perf/operations: $(call objects,tests/perf) $(call without_main,$(SIM_O)) \
 		$(B)/tests/libsupport.a $(LIB)
