@@ -194,13 +194,14 @@ static void enforce_auth_changes(struct api *api, struct grpc_server *grpc)
 {
     bool is_known = node_auth_is_known(api->options.node);
     uint64_t epoch = is_known ? auth_epoch(api_auth(api)) : api->auth_epoch;
-    if (epoch != api->auth_epoch || (api->tier_epoch != 0 && caller_tier_epoch(api) == 0)) {
+    uint64_t tier_epoch = caller_tier_epoch(api);
+    if (epoch != api->auth_epoch || (api->tier_epoch != 0 && tier_epoch == 0)) {
         streams_check_later(api);
         long_reads_end_revoked(api);
     }
-    if (caller_tier_epoch(api) != api->tier_epoch)
+    if (tier_epoch != api->tier_epoch)
         grpc_server_reassign(grpc, login_tier);
-    api->tier_epoch = caller_tier_epoch(api);
+    api->tier_epoch = tier_epoch;
     api->auth_epoch = epoch;
 }
 

@@ -275,7 +275,7 @@ static void auth_state_on_turn(struct node *node)
     if (a->logged != current_state(node))
         state_log(a);
     catch_up(node);
-    if (node_auth_refusal(node) != ETCD_E_AUTH_UNKNOWN && a->deferred.count > 0) {
+    if (a->deferred.count > 0 && node_auth_refusal(node) != ETCD_E_AUTH_UNKNOWN) {
         reads_on_applied(&a->deferred, 0);
         node_want_turn(node); /* for their proposals and reads, and for the next slice */
     }

@@ -604,7 +604,7 @@ static bool flush_open(struct node *node)
     if (!node->flush)
         return false;
     log_keep_init(&node->flush->keep, &node->options);
-    node->flush->clean_us = node->io->ops->now_us(node->io);
+    node->flush->began_us = node->flush->clean_us = node->io->ops->now_us(node->io);
     list_init(&node->flush->waits);
     list_init(&node->flush->reclaims);
     return true;
