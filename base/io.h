@@ -68,6 +68,7 @@ enum io_pool {
     IO_POOL_REMOTE,    /* waits for a remote service, possibly for minutes */
     IO_POOL_WITNESS,   /* likewise, but an election may be waiting for it */
     IO_POOL_PASSWORD,  /* tens of milliseconds of CPU time each */
+    IO_POOL_COMPRESS,  /* writes wait for it, so it must never wait for a disk */
     IO_POOL_COUNT
 };
 

@@ -38,6 +38,7 @@ struct daemon_sizes {
     uint64_t window_bytes_keep;
     uint64_t store_dirty_bytes_max;
     uint32_t compact_rows_max;
+    uint32_t compress_bytes_max;
     uint32_t read_jobs_max;
     uint32_t lease_checkpoint_ms;
     uint32_t journal_segment_count_max;

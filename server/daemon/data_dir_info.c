@@ -8,6 +8,7 @@
 #include "command.pb-c.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
+#include "server/keyspace/compressed.h"
 #include "server/lifecycle/record.h"
 #include "server/machine/succession.h"
 #include "server/members/bootstrap.h"
@@ -45,11 +46,11 @@ static void track_command(struct data_dir_info *s, struct slice payload)
                         &message) != PB_OK)
         return;
     const Holdfastpb__Command *command = (const Holdfastpb__Command *)message;
-    if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_PUT)
+    if (command_plain_case(command) == HOLDFASTPB__COMMAND__COMMAND_PUT)
         track_key(s, command->put->key);
     else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE)
         track_key(s, command->delete_range->key);
-    else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_TXN)
+    else if (command_plain_case(command) == HOLDFASTPB__COMMAND__COMMAND_TXN)
         for (size_t i = 0; i < command->txn->n_success; i++)
             if (command->txn->success[i]->request_case ==
                 ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)

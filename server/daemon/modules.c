@@ -29,6 +29,7 @@
 #include "server/node/min_point.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/commit_notice.h"
+#include "server/node/replica/compress.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/export.h"
@@ -53,6 +54,7 @@ const struct node_module *const daemon_modules[] = {
     &node_apply_module,
     &node_integrity_module,
     &node_read_ahead_module,
+    &node_compress_module,
     &node_persist_module,
     &node_flush_module,
     &node_repair_module,

@@ -18,6 +18,7 @@ struct daemon_sizes daemon_sizes_default(void)
         .window_bytes_keep = 4 << 20,
         .store_dirty_bytes_max = 8 << 20, /* larger syncs delay the journal */
         .compact_rows_max = 50000,        /* about half a second, if in memory */
+        .compress_bytes_max = 4 << 20,    /* about 20 ms of work */
         .read_jobs_max = 8, /* each has a thread; two are reserved (rpc/wire/budget.c) */
         .lease_checkpoint_ms = 5 * 60 * 1000,
         .journal_segment_count_max = 12,

@@ -47,10 +47,12 @@ struct keyspace_write {
      * database, so our own limits do not apply, and rows get no fields that etcd lacks. */
     bool is_translated;
     /* Internal; the caller zeroes them. */
-    bool is_background; /* background delete: changes go to the older memtable */
-    bool skips_hash;    /* the changes are not added to the hash one by one */
-    uint32_t sub;       /* key changes so far */
-    int64_t revision;   /* of these changes: the previous revision plus 1 */
+    bool is_background;       /* background delete: changes go to the older memtable */
+    bool skips_hash;          /* the changes are not added to the hash one by one */
+    bool is_compressed;       /* the command is; see compressed.h */
+    struct slice plain_value; /* from the reply */
+    uint32_t sub;             /* key changes so far */
+    int64_t revision;         /* of these changes: the previous revision plus 1 */
 };
 
 void keyspace_write_begin(struct keyspace_write *w);

@@ -426,10 +426,12 @@ static bool command_may_overtake(const struct keyspace *ks, const Holdfastpb__Co
     struct conflict_test t = { .ks = ks };
     switch (command->command_case) {
     case HOLDFASTPB__COMMAND__COMMAND_PUT:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_PUT:
         /* A put with a revoked lease fails without reading its key. */
         return background_delete_revokes(ks, command->put->lease) ||
                put_is_disjoint(&t, command->put);
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN:
         return txn_is_disjoint(&t, command->txn);
     case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
         return keys_are_disjoint(&t, command->delete_range->key, command->delete_range->range_end);

@@ -452,10 +452,12 @@ enum etcd_error check_command(const Holdfastpb__Command *command, struct arena *
 {
     switch (command->command_case) {
     case HOLDFASTPB__COMMAND__COMMAND_PUT:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_PUT:
         return check_put(command->put);
     case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
         return check_delete_range(command->delete_range);
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN:
         return check_txn(command->txn, CHECK_TXN_OPS_MAX, arena);
     case HOLDFASTPB__COMMAND__COMMAND_REPLAY:
         return check_replay(command->replay, arena);

@@ -5,6 +5,7 @@
  * because only now is it known which keys those are. */
 #include <stdlib.h>
 
+#include "server/keyspace/compressed.h"
 #include "server/keyspace/internal.h"
 #include "server/keyspace/lease_access.h"
 
@@ -85,9 +86,9 @@ static void list_txn(struct lease_list *list, const Etcdserverpb__TxnRequest *r)
 
 static void list_command(struct lease_list *list, const Holdfastpb__Command *command)
 {
-    if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_PUT) {
+    if (command_plain_case(command) == HOLDFASTPB__COMMAND__COMMAND_PUT) {
         list_lease(list, command->put->lease);
-    } else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_TXN) {
+    } else if (command_plain_case(command) == HOLDFASTPB__COMMAND__COMMAND_TXN) {
         list_txn(list, command->txn);
     } else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE) {
         for (size_t i = 0; i < command->lease_revoke->n_ids; i++)

@@ -133,7 +133,7 @@ struct lease_writers *keyspace_lease_writers(const struct keyspace *ks);
 struct keyspace_counts {
     uint64_t puts; /* puts and deletes include those in transactions */
     uint64_t put_bytes;
-    uint64_t copied_bytes; /* the part of put_bytes that was not in the log (ignore_value) */
+    uint64_t copied_bytes; /* the part that was not in the log: ignore_value, or compression */
     uint64_t deletes;      /* requests, not keys */
     uint64_t txns;
     uint64_t leases_granted;

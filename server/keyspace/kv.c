@@ -3,6 +3,7 @@
 #include "base/checksum.h"
 #include "base/varint.h"
 #include "server/keyspace/check.h"
+#include "server/keyspace/compressed.h"
 #include "server/keyspace/internal.h"
 
 int64_t keyspace_write_revision(const struct keyspace_write *w)
@@ -20,7 +21,6 @@ enum keyspace_err keyspace_get(struct keyspace_write *w, struct slice key, bool 
 enum keyspace_err keyspace_write_record(struct keyspace_write *w, struct kv_record *record)
 {
     record->mod = (struct kv_revision){ .main = w->revision, .sub = w->sub };
-    record->value_bytes = (uint32_t)record->value.size;
     enum kv_err err =
         w->is_background ? kv_insert_older(w->ks->kv, record) : kv_insert(w->ks->kv, record);
     if (err != KV_OK)
@@ -105,9 +105,15 @@ enum keyspace_err keyspace_put(struct keyspace_write *w, const Etcdserverpb__Put
         .version = found ? prev.version + 1 : 1,
         .lease = r->ignore_lease ? prev.lease : r->lease,
     };
+    if (w->is_compressed && !r->ignore_value && !compressed_value_decode(record.value, &record))
+        return KEYSPACE_E_UNKNOWN;
+    if (record.compressed.size > 0)
+        record.value = w->plain_value;
     err = keyspace_write_record(w, &record);
     w->ks->counts.puts++;
-    w->ks->counts.put_bytes += record.key.size + record.value.size;
+    w->ks->counts.put_bytes += record.key.size + record.value_bytes;
+    if (record.compressed.size > 0)
+        w->ks->counts.copied_bytes += record.value_bytes - record.compressed.size;
     if (r->ignore_value)
         w->ks->counts.copied_bytes += record.value.size;
     if (err == KEYSPACE_OK)
@@ -281,12 +287,21 @@ void keyspace_delete_reply(const struct keyspace_delete *state, struct command_r
 
 /* ---- the commands ---- */
 
+static void values_prepare(struct keyspace_write *w, const Holdfastpb__Command *command,
+                           const struct command_reply *reply)
+{
+    w->is_compressed = command_is_compressed(command->command_case);
+    if (reply)
+        w->plain_value = reply->plain_value;
+}
+
 enum keyspace_err keyspace_apply_put(struct keyspace_write *w, const Holdfastpb__Command *command,
                                      struct command_reply *reply)
 {
     const Etcdserverpb__PutRequest *r = command->put;
     enum etcd_error error = ETCD_E_NO_SPACE;
     enum keyspace_err err = KEYSPACE_OK;
+    values_prepare(w, command, reply);
     if (!w->has_no_space)
         err = keyspace_check_put(w, r, &error);
     if (err == KEYSPACE_OK && error == ETCD_OK)
@@ -331,6 +346,7 @@ enum keyspace_err keyspace_apply_txn(struct keyspace_write *w, const Holdfastpb_
     const Etcdserverpb__TxnRequest *r = command->txn;
     enum etcd_error error = ETCD_OK;
     enum keyspace_err err = KEYSPACE_OK;
+    values_prepare(w, command, reply);
     if (w->has_no_space && txn_has_put(r))
         error = ETCD_E_NO_SPACE;
     else
@@ -399,27 +415,39 @@ enum keyspace_err keyspace_apply_compaction(struct keyspace_write *w,
 
 /* ---- prefetching ---- */
 
-/* Extracts a length-delimited field, provided that it is the first in the message. */
-static bool first_field(struct slice message, uint32_t number, struct slice *ret_field)
+/* Finds the first length-delimited field, and returns its number or else 0. */
+static uint64_t first_field(struct slice message, struct slice *ret_field)
 {
-    enum { WIRE_BYTES = 2 };
-    const uint8_t *end = message.data + message.size;
-    uint64_t size;
-    if (message.size == 0 || message.data[0] != (number << 3 | WIRE_BYTES))
-        return false;
-    const uint8_t *at = varint_get(message.data + 1, end, &size);
-    if (!at || size > (size_t)(end - at))
-        return false;
+    enum { WIRE_VARINT = 0, WIRE_BYTES = 2, FIELDS_MAX = 3 };
+    const uint8_t *at = message.data, *end = at + message.size;
+    uint64_t tag = WIRE_VARINT, size = 0;
+    for (int i = 0; i < FIELDS_MAX && at && (tag & 7) == WIRE_VARINT; i++) {
+        at = varint_get(at, end, &tag);
+        at = at ? varint_get(at, end, &size) : NULL;
+    }
+    if (!at || (tag & 7) != WIRE_BYTES || size > (size_t)(end - at))
+        return 0;
     *ret_field = slice_of(at, size);
-    return true;
+    return tag >> 3;
 }
 
-/* Finds the key without unpacking the payload: Command.put and PutRequest.key are both field 1 and
- * written first. */
+/* Guesses the key without unpacking the payload. A transaction usually writes the key of its first
+ * compare. */
 static bool put_key(struct slice payload, struct slice *ret_key)
 {
-    struct slice put;
-    return first_field(payload, 1, &put) && first_field(put, 1, ret_key);
+    enum { PUT_KEY = 1, TXN_COMPARE = 1, COMPARE_KEY = 3 };
+    struct slice request, compare;
+    switch (first_field(payload, &request)) {
+    case HOLDFASTPB__COMMAND__COMMAND_PUT:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_PUT:
+        return first_field(request, ret_key) == PUT_KEY;
+    case HOLDFASTPB__COMMAND__COMMAND_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN:
+        return first_field(request, &compare) == TXN_COMPARE &&
+               first_field(compare, ret_key) == COMPARE_KEY;
+    default:
+        return false;
+    }
 }
 
 void keyspace_prefetch(const struct keyspace *ks, const struct slice *payloads, size_t count)

@@ -142,6 +142,7 @@ static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *
 {
     switch (command->command_case) {
     case HOLDFASTPB__COMMAND__COMMAND_PUT:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_PUT:
         read_ahead_put(t, command->put);
         break;
     case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
@@ -149,6 +150,7 @@ static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *
                         command->delete_range->prev_kv);
         break;
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN:
         read_ahead_txn(t, command->txn);
         break;
     case HOLDFASTPB__COMMAND__COMMAND_REPLAY:

@@ -11,6 +11,9 @@
 
 struct command_reply {
     struct arena *arena;
+    /* Optional input: the plain form of the command's only compressed value. The member that
+     * received a write is the likeliest to read it again, so it keeps both. */
+    struct slice plain_value;
     enum etcd_error error;
     struct deferred_ops deferred; /* operations of `txn` or `delete_range` that lack their values */
     int64_t revoke_revision;      /* the revision right after a lease revocation */

@@ -1,12 +1,13 @@
 #include "server/machine/level.h"
 
+#include "server/keyspace/compressed.h"
+
 uint32_t machine_level_max(void)
 {
-    return MACHINE_LEVEL_OFFERS;
+    return MACHINE_LEVEL_COMPRESSED;
 }
 
 uint32_t machine_level_needed(Holdfastpb__Command__CommandCase command)
 {
-    (void)command; /* all commands date from the first release */
-    return 1;
+    return command_is_compressed(command) ? MACHINE_LEVEL_COMPRESSED : 1;
 }

@@ -21,6 +21,9 @@ enum { MACHINE_LEVEL_BACKGROUND_REVOKE = 2 };
 /* From this level on, a leader makes commit offers (raft/offer.c). */
 enum { MACHINE_LEVEL_OFFERS = 3 };
 
+/* From this level on, the log may hold compressed values (server/keyspace/compressed.h). */
+enum { MACHINE_LEVEL_COMPRESSED = 4 };
+
 uint32_t machine_level_max(void);
 
 /* Returns the lowest level at which a known command may be proposed and applied. */

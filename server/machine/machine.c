@@ -375,6 +375,8 @@ static const struct {
     [HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE] = { ACCESS_KEYS, keyspace_apply_delete_range,
                                                     true },
     [HOLDFASTPB__COMMAND__COMMAND_TXN] = { ACCESS_KEYS, keyspace_apply_txn, true },
+    [HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_PUT] = { ACCESS_KEYS, keyspace_apply_put, true },
+    [HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN] = { ACCESS_KEYS, keyspace_apply_txn, true },
     [HOLDFASTPB__COMMAND__COMMAND_COMPACTION] = { ACCESS_ADMIN, keyspace_apply_compaction, true },
     [HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES] = { ACCESS_ADMIN,
                                                          .apply_cluster =
@@ -437,8 +439,10 @@ bool machine_is_routine(struct slice payload)
 {
     switch (machine_command_case(payload)) {
     case HOLDFASTPB__COMMAND__COMMAND_PUT:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_PUT:
     case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN:
     case HOLDFASTPB__COMMAND__COMMAND_COMPACTION:
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT:
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE:

@@ -92,7 +92,7 @@ static void add_sample(struct history *h, const struct services *s, const struct
     sample->rtt_p99_us = (uint32_t)histogram_quantile_us(&now.rtts, &last->rtts, 0.99);
     sample->pause_us = (uint32_t)histogram_quantile_us(&now.turns, &last->turns, 1);
     sample->cpu_us = (uint32_t)(now.cpu_us - last->cpu_us);
-    sample->store_bytes = node_status(s->api.options.node).db_in_use_bytes;
+    sample->store_bytes = node_used_bytes(s->api.options.node);
     h->last = now;
 }
 

@@ -90,6 +90,7 @@ void metrics_values_read(const struct monitor *p, struct values *v)
         .snapshots_refused = p->services->snapshots_refused,
         .lock_cleanups_refused = p->services->lock_cleanups_refused,
         .auth_revision = api_auth(p->api)->revision,
+        .db = node_db_size(p->api->options.node),
         .auth_is_known = node_auth_refusal(p->api->options.node) == ETCD_OK,
         .auth_unknown_refused = p->api->auth_unknown_refused,
         .low_disk_aborts = p->api->low_disk_aborts,

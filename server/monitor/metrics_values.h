@@ -15,6 +15,7 @@
 
 struct values {
     struct node_status status;
+    struct node_db_size db;
     uint64_t spares;
     struct node_counters node;
     struct grpc_counters grpc;

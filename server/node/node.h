@@ -85,6 +85,7 @@ struct node_options {
     uint64_t window_bytes_keep;     /* flushed entries kept for slightly lagging members */
     uint64_t store_dirty_bytes_max; /* limit per flush transaction */
     uint32_t compact_rows_max;      /* rows that one flush scans for compaction */
+    uint32_t compress_bytes_max;    /* of the writes that wait to be compressed */
     uint64_t memtable_bytes_max;    /* size that triggers a flush */
     uint64_t unflushed_bytes_max;   /* the same for applied entries, which may be larger */
     struct keyspace_slices slices;
@@ -361,15 +362,22 @@ struct node_status {
     uint64_t acknowledged_index; /* raft_acknowledged_index */
     uint64_t applied_index;
     uint64_t last_index;
-    uint64_t db_bytes;
-    uint64_t db_in_use_bytes;
-    uint64_t db_log_bytes; /* of the Raft log in the same file */
-    uint64_t quota_bytes;  /* 0: none */
-    bool is_serving;
+    uint64_t quota_bytes; /* 0: none */
     bool is_read_only;    /* a standby or fork */
     bool new_cluster_due; /* --force-new-cluster or a promotion is in progress */
 };
+/* Every request calls this, so it must only copy fields. */
 struct node_status node_status(const struct node *node);
+
+/* Whether the node has announced that it is ready, and accepts clients. */
+bool node_is_serving(const struct node *node);
+
+struct node_db_size {
+    uint64_t bytes;
+    uint64_t in_use_bytes;
+    uint64_t log_bytes; /* of the Raft log in the same file */
+};
+struct node_db_size node_db_size(const struct node *node);
 
 struct node_counters {
     uint64_t proposals_failed;
@@ -382,19 +390,21 @@ struct node_counters {
     uint64_t requests_refused;
     uint64_t requests_timed_out; /* writes and reads */
     uint64_t reads_timed_out;
-    uint64_t forwards_refused;      /* by this member: not the leader, or no capacity */
-    uint64_t background_deletes;    /* background deletes, which later writes may overtake */
-    uint64_t entries_read_ahead;    /* whose pages a job read before they were applied */
-    uint64_t heartbeats_late;       /* by a full interval or more, as the leader */
-    uint64_t raft_refused;          /* rejected events: no capacity, or invalid messages */
-    uint64_t configs_applied;       /* membership changes; a joint one counts twice */
-    uint64_t scrub_completed_s;     /* Unix time of the last complete pass; 0: none yet */
-    uint64_t store_is_damaged;      /* 1 if node_is_damaged */
-    uint64_t members_replaced;      /* by this leader, because they had lost their disks */
-    uint64_t replacements_deferred; /* times that it could not do so yet */
-    uint64_t transfers;             /* successful leadership transfers from this member */
-    uint64_t removed_refused;       /* Hellos from removed members */
-    uint64_t repairs_started;       /* by this process: 0 or 1 */
+    uint64_t forwards_refused;        /* by this member: not the leader, or no capacity */
+    uint64_t background_deletes;      /* background deletes, which later writes may overtake */
+    uint64_t compression_saved_bytes; /* in the writes that this member received */
+    uint64_t compression_skipped;     /* writes, because its queue was full */
+    uint64_t entries_read_ahead;      /* whose pages a job read before they were applied */
+    uint64_t heartbeats_late;         /* by a full interval or more, as the leader */
+    uint64_t raft_refused;            /* rejected events: no capacity, or invalid messages */
+    uint64_t configs_applied;         /* membership changes; a joint one counts twice */
+    uint64_t scrub_completed_s;       /* Unix time of the last complete pass; 0: none yet */
+    uint64_t store_is_damaged;        /* 1 if node_is_damaged */
+    uint64_t members_replaced;        /* by this leader, because they had lost their disks */
+    uint64_t replacements_deferred;   /* times that it could not do so yet */
+    uint64_t transfers;               /* successful leadership transfers from this member */
+    uint64_t removed_refused;         /* Hellos from removed members */
+    uint64_t repairs_started;         /* by this process: 0 or 1 */
     uint64_t repairs_finished;
     uint64_t leases_expired; /* detected by this member */
     uint64_t snapshots_sent;

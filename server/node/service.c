@@ -1,4 +1,5 @@
 /* The node's interface for services: writes, reads and status (node.h). */
+#include "server/node/replica/compress.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/propose.h"
 #include "server/node/replica/repair.h"
@@ -18,6 +19,8 @@ void node_submit(struct node *node, struct request *request)
         request->reply.error = ETCD_E_TOO_MANY_REQUESTS;
     if (request->reply.error != ETCD_OK)
         request->done(request);
+    else if (request->is_compressible)
+        node_compress_add(node, request);
 }
 
 struct node_pending node_pending(const struct node *node)
@@ -143,9 +146,23 @@ const struct membership *node_membership(const struct node *node)
     return &node->membership;
 }
 
-struct node_status node_status(const struct node *node)
+struct node_db_size node_db_size(const struct node *node)
 {
     struct store_usage usage = store_usage(node->store);
+    return (struct node_db_size){
+        .bytes = node_used_bytes(node) + (usage.file_bytes - usage.in_use_bytes),
+        .in_use_bytes = node_used_bytes(node),
+        .log_bytes = usage.log_bytes,
+    };
+}
+
+bool node_is_serving(const struct node *node)
+{
+    return node->is_announced && node_auth_refusal(node) == ETCD_OK;
+}
+
+struct node_status node_status(const struct node *node)
+{
     return (struct node_status){
         .cluster_id = node->record.cluster_id,
         .member_id = node->record.member_id,
@@ -154,11 +171,7 @@ struct node_status node_status(const struct node *node)
         .acknowledged_index = raft_acknowledged_index(node->raft),
         .applied_index = machine_state(node->machine)->applied.index,
         .last_index = raft_last_pos(node->raft).index,
-        .db_bytes = node_used_bytes(node) + (usage.file_bytes - usage.in_use_bytes),
-        .db_in_use_bytes = node_used_bytes(node),
-        .db_log_bytes = usage.log_bytes,
         .quota_bytes = node->options.quota_bytes,
-        .is_serving = node->is_announced && node_auth_refusal(node) == ETCD_OK,
         .is_read_only = node_is_read_only(node),
         .new_cluster_due = node->new_cluster_due,
     };

@@ -30,7 +30,7 @@ static unsigned serving_now(const struct services *s)
 {
     const struct node *node = s->api.options.node;
     struct node_status status = node_status(node);
-    if (!status.is_serving || node_is_fenced(node))
+    if (!node_is_serving(node) || node_is_fenced(node))
         return 0;
     bool is_ready = status.raft.leader != 0 && !node_suspension(node);
     return is_ready ? HEALTH_SERVER | HEALTH_READINESS : HEALTH_SERVER;

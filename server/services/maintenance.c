@@ -58,9 +58,9 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
     response.header = &header;
     response.downgradeinfo = &no_downgrade;
     response.version = (char *)api->options.version;
-    response.dbsize = (int64_t)status.db_bytes;
+    response.dbsize = (int64_t)node_db_size(call->api->options.node).bytes;
     response.dbsizequota = (int64_t)status.quota_bytes;
-    response.dbsizeinuse = (int64_t)status.db_in_use_bytes;
+    response.dbsizeinuse = (int64_t)node_db_size(call->api->options.node).in_use_bytes;
     response.leader = status.raft.leader;
     response.raftindex = status.commit_index;
     response.raftterm = status.raft.term;

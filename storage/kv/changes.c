@@ -62,10 +62,10 @@ enum kv_err kv_changes_next(struct kv_changes *c, struct arena *arena, struct kv
     *ret_record = memtable_record(c->node);
     *ret_found = true;
     c->node = memtable_next_inserted(c->view->memtables[c->memtable], c->node);
-    return KV_OK;
+    return c->defers_values ? KV_OK : kv_changes_load(c, arena, ret_record);
 }
 
 enum kv_err kv_changes_load(struct kv_changes *c, struct arena *arena, struct kv_record *record)
 {
-    return record->value.size == record->value_bytes ? KV_OK : kv_view_load(c->view, arena, record);
+    return kv_record_has_value(record) ? KV_OK : kv_view_load(c->view, arena, record);
 }

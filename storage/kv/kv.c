@@ -110,8 +110,7 @@ void kv_close(struct kv *kv)
 
 static enum kv_err insert(struct memtable *memtable, struct kv_record *record)
 {
-    record->value_bytes = (uint32_t)record->value.size;
-    record->checksum = kv_record_checksum(record);
+    kv_record_finalize(record);
     return memtable_insert(memtable, record) ? KV_OK : KV_E_NOMEM;
 }
 

@@ -225,5 +225,6 @@ enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool
         *ret_record = (struct kv_record){ .key = f.key, .tombstone = true };
     else
         *ret_record = memtable_record(m->nodes[f.source]);
+    *ret_has_value &= ret_record->compressed.size == 0;
     return KV_OK;
 }

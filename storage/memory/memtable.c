@@ -41,14 +41,16 @@ struct memtable_node {
 /* Fields that comparisons do not need. They follow the key, aligned. */
 struct node_data {
     _Atomic(struct memtable_node *) next_inserted;
-    const uint8_t *value;
+    const uint8_t *value; /* its compressed form directly precedes it */
     int64_t create_revision;
     int64_t version;
     int64_t lease;
     uint64_t checksum;
     uint32_t value_bytes;
+    uint32_t compressed_bytes;
     uint32_t sub;
     bool tombstone;
+    bool is_only_compressed;
 };
 
 /* The starting point for the next insert, at one level. */
@@ -77,6 +79,8 @@ struct memtable {
     struct prng prng;
     struct chunks nodes;
     struct chunks values;
+    size_t compressed_bytes; /* the part of `values` that holds compressed forms */
+    size_t omitted_bytes;    /* the values that are present only in that form */
     _Atomic(struct memtable_node *) first_inserted;
     struct memtable_node *last_inserted;
     struct kv_revision last_mod;
@@ -180,25 +184,34 @@ static struct memtable_node *node_new(struct memtable *m, const struct kv_record
                                       uint64_t prefix, int height)
 {
     struct memtable_node *node = node_alloc(m, record->key.size, height);
-    uint8_t *value = NULL;
-    bool has_value = record->value.size > 0 && record->value.data;
-    if (has_value)
-        value = chunks_alloc(&m->values, record->value.size);
-    if (!node || (has_value && !value))
+    struct slice compressed = record->compressed;
+    size_t size = compressed.size + (record->value.data ? record->value.size : 0);
+    uint8_t *value = size > 0 ? chunks_alloc(&m->values, size) : NULL;
+    if (!node || (size > 0 && !value))
         return NULL;
+    uint32_t value_bytes = (uint32_t)record->value.size;
+    if (compressed.size > 0) {
+        slice_copy(value, compressed);
+        value += compressed.size;
+        value_bytes = record->value_bytes;
+        m->compressed_bytes += compressed.size;
+        m->omitted_bytes += value_bytes - record->value.size;
+    }
     node->prefix = prefix;
     node->main = record->mod.main;
     node->delta = delta_of(record);
     slice_copy(node->key, record->key);
     if (value)
-        memcpy(value, record->value.data, record->value.size);
+        slice_copy(value, record->value);
     struct node_data *node_data = data_of(node);
     *node_data = (struct node_data){ .value = value,
                                      .create_revision = record->create_revision,
                                      .version = record->version,
                                      .lease = record->lease,
                                      .checksum = record->checksum,
-                                     .value_bytes = (uint32_t)record->value.size,
+                                     .value_bytes = value_bytes,
+                                     .compressed_bytes = (uint32_t)compressed.size,
+                                     .is_only_compressed = value_bytes != record->value.size,
                                      .sub = record->mod.sub,
                                      .tombstone = record->tombstone };
     return node;
@@ -257,7 +270,7 @@ void memtable_unref(struct memtable *m)
 size_t memtable_bytes(const struct memtable *m)
 {
     const struct memtable *rows = memtable_rows(m);
-    return sizeof *m + m->nodes.total_bytes + m->values.total_bytes +
+    return sizeof *m + m->nodes.total_bytes + m->values.total_bytes + m->omitted_bytes +
            m->samples.capacity * sizeof(struct memtable_node *) + (rows ? memtable_bytes(rows) : 0);
 }
 
@@ -265,7 +278,8 @@ size_t memtable_filled_bytes(const struct memtable *m)
 {
     const struct memtable *rows = memtable_rows(m);
     return m->nodes.total_bytes - m->nodes.available_bytes + m->values.total_bytes -
-           m->values.available_bytes + (rows ? memtable_filled_bytes(rows) : 0);
+           m->values.available_bytes + m->omitted_bytes - m->compressed_bytes +
+           (rows ? memtable_filled_bytes(rows) : 0);
 }
 
 size_t memtable_count(const struct memtable *m)
@@ -538,11 +552,22 @@ int memtable_delta(const struct memtable_node *node)
     return node->delta;
 }
 
+struct slice memtable_compressed(const struct memtable_node *node)
+{
+    uint32_t size = data_of(node)->compressed_bytes;
+    return slice_of(size > 0 ? data_of(node)->value - size : NULL, size);
+}
+
 struct kv_record memtable_record(const struct memtable_node *node)
 {
+    const struct slice none = { 0 };
     const struct node_data *node_data = data_of(node);
     return (struct kv_record){ .key = slice_of(node->key, node->key_bytes),
-                               .value = slice_of(node_data->value, node_data->value_bytes),
+                               .value = node_data->is_only_compressed
+                                            ? none
+                                            : slice_of(node_data->value, node_data->value_bytes),
+                               .compressed =
+                                   node_data->is_only_compressed ? memtable_compressed(node) : none,
                                .mod = { .main = node->main, .sub = node_data->sub },
                                .create_revision = node_data->create_revision,
                                .version = node_data->version,

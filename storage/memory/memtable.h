@@ -50,6 +50,7 @@ bool memtable_insert(struct memtable *m, const struct kv_record *record) MUST_US
 bool memtable_insert_row(struct memtable *m, struct kv_record *row) MUST_USE;
 const struct memtable *memtable_rows(const struct memtable *m); /* NULL: none changed */
 
+/* Both count the plain size of a compressed value, so that they are alike on all members. */
 size_t memtable_bytes(const struct memtable *m);        /* memory held, including table rows */
 size_t memtable_filled_bytes(const struct memtable *m); /* the part occupied by records */
 size_t memtable_count(const struct memtable *m);
@@ -75,10 +76,12 @@ const struct memtable_node *memtable_next(const struct memtable_node *node);
 
 /* Return single fields of the record without touching the others. */
 struct slice memtable_key(const struct memtable_node *node);
+struct slice memtable_compressed(const struct memtable_node *node);
 int64_t memtable_revision(const struct memtable_node *node);
 int memtable_delta(const struct memtable_node *node); /* live key delta: 1, 0 or -1 */
 
-/* Returns the whole record. Key and value point into the memtable. */
+/* Returns the whole record, which points into the memtable. It has the compressed value only if the
+ * plain one was not inserted. */
 struct kv_record memtable_record(const struct memtable_node *node);
 
 /* Returns the next node in insertion order, or NULL at the end. Pass NULL to get the first. */

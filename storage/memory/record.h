@@ -11,9 +11,14 @@ struct kv_revision {
     uint32_t sub;
 };
 
+/* A compressed value is its size (4, LE), its checksum (8, LE) and a zstd frame
+ * (storage/tree/compress.h). A record can thus be applied and flushed without decompressing it. */
+enum { COMPRESSED_AT_CHECKSUM = 4, COMPRESSED_AT_FRAME = 12 };
+
 struct kv_record {
     struct slice key;
     struct slice value;
+    struct slice compressed; /* the value in that form, instead of `value` or beside it; or empty */
     struct kv_revision mod;  /* revision of this change */
     int64_t create_revision; /* revision of the put that created the key; 0 in a tombstone */
     int64_t version;         /* number of puts since then; 0 in a tombstone */
@@ -25,5 +30,13 @@ struct kv_record {
 
 /* Returns a checksum of the key, value and all numeric fields. It is the same on every replica. */
 uint64_t kv_record_checksum(const struct kv_record *record);
+
+/* Sets value_bytes and checksum. They do not depend on whether the value is compressed. */
+void kv_record_finalize(struct kv_record *record);
+
+static inline bool kv_record_has_value(const struct kv_record *record)
+{
+    return record->value.size == record->value_bytes;
+}
 
 #endif

@@ -65,7 +65,7 @@ static uint64_t rev_dirty_bytes(const struct store *s, size_t blob_bytes)
 enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record)
 {
     const struct store *s = w->store;
-    size_t blob_bytes = REV_TREE_HEADER_BYTES_MAX + record->key.size + record->value.size +
+    size_t blob_bytes = REV_TREE_HEADER_BYTES_MAX + record->key.size + record->value_bytes +
                         (s->cipher != NULL ? REV_TREE_ENCRYPTED_BYTES : 0);
     uint64_t reserved = rev_dirty_bytes(s, blob_bytes);
     enum store_err err = store_writer_reserve(w, reserved);
@@ -82,6 +82,7 @@ static enum store_err revs_write(struct store_writer *w, const struct memtable *
     const struct memtable_node *node = NULL;
     while ((node = memtable_next_inserted(memtable, node)) != NULL) {
         struct kv_record record = memtable_record(node);
+        record.compressed = memtable_compressed(node);
         enum store_err err = store_rev_write(w, &record);
         if (err != STORE_OK)
             return err;

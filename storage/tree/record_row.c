@@ -79,6 +79,7 @@ enum store_err record_row_decode(struct slice row, struct kv_record *record, uin
     if (row.size < ROW_BYTES_MIN)
         return STORE_E_CORRUPT;
     uint8_t flags = row.data[AT_FLAGS];
+    record->compressed = slice_of(NULL, 0);
     record->tombstone = (flags & FLAG_TOMBSTONE) != 0;
     if (row.data[AT_FORMAT] == FORMAT && (flags & ~(FLAG_TOMBSTONE | FLAG_LEASE)) == 0)
         return numbers_decode(row, record, ret_number, ret_size);

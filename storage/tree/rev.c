@@ -153,26 +153,30 @@ enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *r
                             size_t *ret_bytes)
 {
     ASSERT(record->mod.main > 0);
-    ASSERT(record->value_bytes == record->value.size);
+    ASSERT(kv_record_has_value(record) || record->compressed.size > 0);
     ASSERT(record->key.size <= REV_TREE_RECORD_BYTES_MAX);
-    ASSERT(record->value.size <= REV_TREE_RECORD_BYTES_MAX - record->key.size);
+    ASSERT(record->value_bytes <= REV_TREE_RECORD_BYTES_MAX - record->key.size);
     uint8_t header[REV_TREE_HEADER_BYTES_MAX];
-    size_t frame_bytes = 0;
-    uint8_t *frame = compress_value(record->value, &frame_bytes);
-    size_t prefix_bytes = frame != NULL ? FRAME_PREFIX_BYTES : 0;
+    struct slice frame = { 0 };
+    uint8_t *own_frame = NULL;
+    if (record->compressed.size > 0)
+        frame = compressed_frame(record->compressed);
+    else
+        frame.data = own_frame = compress_value(record->value, &frame.size);
+    size_t prefix_bytes = frame.data != NULL ? FRAME_PREFIX_BYTES : 0;
     size_t header_bytes =
         record_row_encode(record, (uint32_t)record->key.size, header + prefix_bytes);
-    if (frame != NULL) {
+    if (frame.data != NULL) {
         header[0] = FORMAT_COMPRESSED;
-        put_le32(header + AT_FRAME_BYTES, (uint32_t)frame_bytes);
+        put_le32(header + AT_FRAME_BYTES, (uint32_t)frame.size);
         put_le32(
             header + AT_KEY_CHECK,
             key_check(record->mod, slice_of(header + prefix_bytes, header_bytes), record->key));
     }
     struct slice parts[3] = { slice_of(header, prefix_bytes + header_bytes), record->key,
-                              frame != NULL ? slice_of(frame, frame_bytes) : record->value };
-    enum store_err err = blob_put(txn, dbi, record, parts, frame != NULL, ret_bytes);
-    free(frame);
+                              frame.data != NULL ? frame : record->value };
+    enum store_err err = blob_put(txn, dbi, record, parts, frame.data != NULL, ret_bytes);
+    free(own_frame);
     return err;
 }
 

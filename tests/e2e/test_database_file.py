@@ -147,7 +147,7 @@ def test_a_restore_can_be_copied_over_the_old_directory(node, tmp_path):
     for _ in range(2):
         with Client(node.endpoint) as client:
             for _ in range(40):
-                client.kv.Put(Put(key=b"key", value=bytes(1 << 20)))
+                client.kv.Put(Put(key=b"key", value=os.urandom(1 << 20)))
         node.stop()
         assert len(list(pathlib.Path(node.member_dir).glob("journal/*.seg"))) > 2
         shutil.copytree(tmp_path / "restored/member", node.member_dir, dirs_exist_ok=True)

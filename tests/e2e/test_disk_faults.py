@@ -254,7 +254,7 @@ def provoke(call, node):
         if call == "read":
             reads_everything(node)
         if call in ("make", "rename", "remove", "grow"):
-            rpc.kv.Put(pb.PutRequest(key=b"large", value=bytes(1 << 20)), timeout=2)
+            rpc.kv.Put(pb.PutRequest(key=b"large", value=os.urandom(1 << 20)), timeout=2)
         if call in ("grow", "sync"):
             flush(node)
 

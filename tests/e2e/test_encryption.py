@@ -24,6 +24,7 @@ def fill(cluster):
     with Client(cluster.nodes[0].endpoint) as client:
         for i in range(60):
             client.put(f"key{i % 20}".encode(), SECRET * 1000)
+        client.put(b"too small to be compressed", SECRET)
     etcdctl(cluster.endpoints, "defrag")
 
 

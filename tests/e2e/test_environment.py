@@ -15,7 +15,7 @@ from harness.rpc import Client, Put, send_all
 
 class FewThreadsNode(Node):
     """Runs as a user of its own, since the limit counts all of a user's threads and exempts root."""
-    THREADS = 10
+    THREADS = 11
 
     def command(self):
         user = str(1_000_000 + self.client_port)

@@ -127,7 +127,7 @@ def test_a_process_reexecuted_by_a_flush_matches_a_fresh_one():
                 victim.get(b"k")
             os.truncate(os.path.join(node.member_dir, "snap", "db"), 8192)
             for _ in range(34):
-                rpc.put(b"k", bytes(1 << 20))
+                rpc.put(b"k", os.urandom(1 << 20))
         node.wait_for(REPAIRED, SNAPSHOT_WAIT_S)
         wait_until(lambda: inherited(node) == fresh, f"{inherited(node)} is not {fresh}")
         node.stop()
@@ -157,7 +157,7 @@ def outgrow_the_log(cluster, leader):
     """Afterwards neither the journal nor the log has the earlier writes, so a repair needs a snapshot."""
     for _ in range(4):
         for _ in range(20):
-            Rpc(leader).put(b"filler", bytes(1 << 20))
+            Rpc(leader).put(b"filler", os.urandom(1 << 20))
         for node in cluster.nodes:
             flush(node)
 

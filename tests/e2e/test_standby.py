@@ -1,6 +1,7 @@
 """A standby follows a cluster through its archive, and is promoted when the cluster is lost."""
 
 import json
+import os
 import pathlib
 import shutil
 import signal
@@ -525,7 +526,7 @@ def test_a_standby_that_was_down_for_days_reads_bundles(archived, standby, repos
     standby.start().wait_ready()
     standby.stop()
     for i in range(17):
-        holdfastctl(archived.endpoints, "put", "key001", stdin=b"%02d" % i + bytes(1 << 20))
+        holdfastctl(archived.endpoints, "put", "key001", stdin=b"%02d" % i + os.urandom(1 << 20))
         wait_archived(archived)
     segments = sorted(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))[-17:]
     bundles = segments[0].parent.with_name("bundles")

@@ -68,8 +68,9 @@ def test_others_overtake_a_flood_of_expensive_writes():
         follower = next(node for node in cluster.nodes if node is not leader)
         enable_auth(follower)
         mallory, ben, root = ([("token", login(follower, name))] for name in ("mallory", "ben", "root"))
+        # The flood must fit in what anonymous clients may hold, or deleting its user closes the connection.
         scan = txn([Compare(key=b"m/", range_end=b"m0", result=Compare.GREATER, version=0)], [Put(key=b"m/x")],
-                   [Delete(key=b"m/z%x" % i, range_end=b"m/z%xz" % i) for i in range(15)])
+                   [Delete(key=b"m/z%x" % i, range_end=b"m/z%xz" % i) for i in range(12)])
         with Client(follower.endpoint) as client, Client(follower.endpoint, [("other", 1)]) as other:
             put_keys(client, 40000, mallory)
             flood = [client.kv.Txn.future(scan, metadata=mallory) for _ in range(2000)]

@@ -57,6 +57,7 @@ extern const struct fuzz_target fuzz_membership;
 extern const struct fuzz_target fuzz_bootstrap;
 extern const struct fuzz_target fuzz_options;
 extern const struct fuzz_target fuzz_request;
+extern const struct fuzz_target fuzz_compressed;
 extern const struct fuzz_target fuzz_http2;
 extern const struct fuzz_target fuzz_json;
 extern const struct fuzz_target fuzz_container;

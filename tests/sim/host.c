@@ -231,6 +231,7 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .window_bytes_keep = keep,
         .store_dirty_bytes_max = h->dirty_bytes_max ? h->dirty_bytes_max : dirty,
         .compact_rows_max = h->compact_rows_max ? h->compact_rows_max : (uint32_t)rows,
+        .compress_bytes_max = h->compress_bytes_max,
         .connections_max = 1024,
         .peer_unidentified_max = PEER_UNIDENTIFIED_MIN,
         .calls_max = 8192,

@@ -98,7 +98,9 @@ struct sim_host {
     enum lifecycle_event_kind exit_event; /* with EXIT_CODE_RESTART */
     bool was_stranded;     /* blank and leaderless at its exit (server/backup/standby/rejoin.h) */
     bool has_damaged_copy; /* that process was a standby's, and could not open its data */
-    staged_restore_fn *restore;       /* for --if-empty=restore */
+    staged_restore_fn *restore; /* for --if-empty=restore */
+    uint32_t
+        compress_bytes_max; /* 0 by default, since scenarios fill logs and links with padding */
     void (*on_replaced)(void *owner); /* a transition has replaced its directory; may be NULL */
     void *owner;
     bool changes_role;           /* it may restart as a standby, or as a member again */

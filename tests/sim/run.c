@@ -65,6 +65,9 @@ struct run {
 static void start_all(struct run *r)
 {
     struct prng rng = sim_rng(r->sim, SIM_RNG_CLOCK, 0, 1);
+    /* Padding compresses to nothing, so some members still have to send it as it is. */
+    for (uint32_t i = 0; i < r->sim->host_count; i++)
+        r->sim->hosts[i].compress_bytes_max = (r->options->seed + i) % 2 ? 256 << 10 : 0;
     for (uint32_t i = 0; i < r->options->node_count; i++) /* spare hosts are not started */
         sim_host_start_later(&r->sim->hosts[i], prng_below(&rng, 300000));
 }

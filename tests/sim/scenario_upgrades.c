@@ -4,6 +4,7 @@
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "tests/sim/scenario.h"
+#include "tests/support/next_release.h"
 
 enum { HOUR_MS = 3600 * 1000 };
 
@@ -131,6 +132,56 @@ static void test_rollback(struct scenario_run *s)
     expect_raised(s, false);
 }
 
+/* Writes a large value at each member, and checks whether it compressed that. */
+static void expect_compression(struct scenario_run *s, char fill, bool is_on)
+{
+    char value[8000] = "";
+    memset(value, fill, sizeof value - 1);
+    for (uint32_t i = 0; i < s->sim->options.node_count && !scenario_has_failed(s); i++) {
+        scenario_put(s, i, "large", value);
+        uint64_t saved = node_counters(sim_host_node(scenario_host(s, i))).compression_saved_bytes;
+        scenario_expect(s, (saved > 0) == is_on, "node %u saved %d bytes", i, (int)saved);
+    }
+}
+
+static void expect_large(struct scenario_run *s, uint32_t node, char fill)
+{
+    struct scenario_op *op = scenario_begin_get(s, node, "large");
+    scenario_expect(s,
+                    scenario_await(s, op)->is_ok && op->call.response.size > 8000 &&
+                        op->call.response.data[4000] == fill,
+                    "node %u has another value", node);
+}
+
+static void test_compression(struct scenario_run *s)
+{
+    const uint32_t count = s->sim->options.node_count;
+    for (uint32_t i = 0; i < count; i++)
+        scenario_host(s, i)->compress_bytes_max = 1 << 20;
+    old_release_level = MACHINE_LEVEL_COMPRESSED - 1;
+    scenario_start(s);
+    expect_compression(s, 'a', false);
+    old_release_level = 0;
+    for (uint32_t i = 0; i < count; i++)
+        install(s, i, false);
+    expect_compression(s, 'b', false);
+    finish(s, 0, ETCD_OK);
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+    expect_compression(s, 'c', true);
+    for (uint32_t i = 0; i < count && !scenario_has_failed(s); i++) {
+        sim_host_cut_power(scenario_host(s, i));
+        sim_host_power_on(scenario_host(s, i));
+    }
+    scenario_heal(s);
+    scenario_reconnect(s);
+    for (uint32_t i = 0; i < count; i++) {
+        expect_large(s, i, 'c');
+        scenario_restart_flushed(s, i);
+        scenario_reconnect(s);
+        expect_large(s, i, 'c');
+    }
+}
+
 /* Simulating every heartbeat of a day would take too long, so the only member sleeps. */
 static void sleep_hours(struct scenario_run *s, uint64_t hours)
 {
@@ -200,6 +251,8 @@ const struct scenario scenarios_of_upgrades[] = {
       test_rolling_upgrade, 0 },
     { "upgrade-rollback", "the level stays while a member is down or runs the old release",
       test_rollback, 0 },
+    { "upgrade-compression", "the log has compressed values only from their level on",
+      test_compression, 0 },
     { "upgrade-after-a-day", "the level rises automatically after a day", test_upgrade_after_a_day,
       1 },
     { "new-cluster-level", "a new cluster starts at the highest level that all members support",

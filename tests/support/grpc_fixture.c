@@ -308,7 +308,7 @@ static void server_open(struct grpc_fixture *f)
         .timer_count_max = 16384,
         .recv_buffer_count = 256,
         .recv_buffer_bytes = 16384,
-        .thread_counts = { 1, 1, 1, 1, 1, 1, 1, 1 },
+        .thread_counts = { 1, 1, 1, 1, 1, 1, 1, 1, 1 },
         .turn_end = on_turn_end,
         .owner = f,
     };

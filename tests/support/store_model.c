@@ -3,7 +3,10 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
+#include "base/checksum.h"
 #include "storage/store/access.h"
+#include "storage/tree/compress.h"
 #include "storage/tree/key.h"
 #include "storage/tree/rev.h"
 #include "tests/support/counts_check.h"
@@ -46,10 +49,28 @@ void store_model_done(struct store_model *m)
     arena_done(&m->arena);
 }
 
+/* A value reaches a memtable plain, compressed, or in both forms. */
+static void form_vary(struct store_model *m, struct kv_record *record)
+{
+    size_t size, form = m->record_count % 3;
+    uint8_t *frame = form > 0 ? compress_value(record->value, &size) : NULL;
+    if (!frame)
+        return;
+    uint8_t *bytes = bytes_new(m, COMPRESSED_AT_FRAME + size);
+    put_le32(bytes, record->value_bytes);
+    put_le64(bytes + COMPRESSED_AT_CHECKSUM, checksum(record->value, 0));
+    memcpy(bytes + COMPRESSED_AT_FRAME, frame, size);
+    free(frame);
+    record->compressed = slice_of(bytes, COMPRESSED_AT_FRAME + size);
+    if (form == 1)
+        record->value = slice_of(NULL, 0);
+}
+
 static void record_add(struct store_model *m, struct memtable *memtable, struct kv_record record)
 {
     ASSERT(m->record_count < STORE_MODEL_RECORDS_MAX);
     m->records[m->record_count++] = record;
+    form_vary(m, &record);
     ASSERT(memtable_insert(memtable, &record));
 }
 

@@ -20,7 +20,7 @@ struct backlog_cost backlog_cost_of(struct keyspace_cost cost, size_t command_by
     uint64_t lease_bytes = min_u64((uint64_t)cost.leases * GROWTH_BYTES, scan_bytes);
     uint64_t read_bytes = scans * scan_bytes + lease_bytes + cost.values * value_bytes_max;
     return (struct backlog_cost){
-        .log_bytes = command_bytes,
+        .log_bytes = command_bytes + cost.saved_bytes,
         .copied_bytes = min_u64(cost.copies * value_bytes_max, KEYSPACE_TXN_COPIED_BYTES_MAX),
         .read_bytes = read_bytes,
         .user_read_bytes = read_bytes + (uint64_t)cost.operations * OPERATION_BYTES,

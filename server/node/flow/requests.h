@@ -28,6 +28,7 @@ enum request_state { REQUEST_IDLE, REQUEST_QUEUED, REQUEST_SENT, REQUEST_BACKGRO
 struct request {
     struct slice command;      /* an encoded holdfastpb.Command */
     struct keyspace_cost cost; /* of a client's command */
+    bool is_compressible; /* the node may replace the command's bytes with their compressed form */
     /* The user, and the auth epoch at which it was checked (server/keyspace/access.h). Epoch 0
      * marks the member's own request, which is neither charged nor paced, so clients must not be
      * able to control the size or number of those. */
@@ -40,9 +41,10 @@ struct request {
     void (*done)(struct request *request);
     /* Internal. */
     enum request_state state;
-    uint64_t id;   /* written in the entry's envelope */
-    uint64_t term; /* term in which it was sent */
-    uint64_t loss; /* requests.losses when it was sent */
+    bool is_compressing; /* it stays queued meanwhile */
+    uint64_t id;         /* written in the entry's envelope */
+    uint64_t term;       /* term in which it was sent */
+    uint64_t loss;       /* requests.losses when it was sent */
     struct timer timer;
     struct list link;
     struct requests *set;

@@ -242,7 +242,8 @@ uint32_t node_apply_spill_memtables(const struct node *node)
     return kv_has_older_memtable(node->kv) || work_is_active(&node->work, WORK_FLUSH) ? 1 : 2;
 }
 
-/* A put with ignore_value is small in the log, so the log's limits do not bound what it copies. */
+/* A put with ignore_value or a compressed value is small in the log, so the log's limits do not
+ * bound what it adds to the memtable. */
 static bool copies_fill_memtable(const struct node *node)
 {
     uint64_t copied = keyspace_counts(node->keyspace)->copied_bytes - node->apply->copied_bytes;
@@ -446,7 +447,8 @@ struct node_log_progress node_log_progress_newest(const struct node *node)
 
 uint64_t node_apply_unflushed_bytes(const struct node *node)
 {
-    return node->apply->unflushed_bytes;
+    return node->apply->unflushed_bytes + keyspace_counts(node->keyspace)->copied_bytes -
+           node->apply->copied_bytes;
 }
 
 bool node_apply_is_slow_to_replay(const struct node *node)

@@ -10,7 +10,7 @@
 
 bool node_modules_open(struct node *node)
 {
-    size_t proposal_hooks = 0, turn_hooks = 0;
+    size_t proposal_hooks = 0, turn_hooks = 0, flush_hooks = 0;
     for (const struct node_module *const *m = node->options.modules; *m; m++) {
         if ((*m)->open && !(*m)->open(node))
             return false;
@@ -18,7 +18,10 @@ bool node_modules_open(struct node *node)
             node->proposal_hooks[proposal_hooks++] = *m;
         if ((*m)->on_turn)
             node->turn_hooks[turn_hooks++] = *m;
-        ASSERT(proposal_hooks < NODE_TURN_HOOKS_MAX && turn_hooks < NODE_TURN_HOOKS_MAX);
+        if ((*m)->wants_flush)
+            node->flush_hooks[flush_hooks++] = *m;
+        ASSERT(flush_hooks < NODE_TURN_HOOKS_MAX && proposal_hooks < NODE_TURN_HOOKS_MAX &&
+               turn_hooks < NODE_TURN_HOOKS_MAX);
     }
     return true;
 }
@@ -166,7 +169,7 @@ uint64_t node_modules_keep_index(const struct node *node)
 
 bool node_modules_want_flush(const struct node *node)
 {
-    FOR_EACH_HOOK (m, wants_flush)
+    for (const struct node_module *const *m = node->flush_hooks; *m; m++)
         if ((*m)->wants_flush(node))
             return true;
     return false;

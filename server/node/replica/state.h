@@ -78,12 +78,14 @@ struct node {
     /* NULL-terminated lists of the modules that have a per-turn hook. */
     const struct node_module *proposal_hooks[NODE_TURN_HOOKS_MAX];
     const struct node_module *turn_hooks[NODE_TURN_HOOKS_MAX];
+    const struct node_module *flush_hooks[NODE_TURN_HOOKS_MAX];
     struct node_transition *transition;
     struct node_core *core;
     struct node_propose *propose;
     struct node_persist *persist;
     struct node_apply *apply;
     struct node_integrity *integrity;
+    struct node_compress *compress;
     struct node_read_ahead *read_ahead;
     struct node_flush *flush;
     struct node_commit_notice *commit_notice;

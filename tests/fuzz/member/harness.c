@@ -438,7 +438,7 @@ void harness_open(void)
     if (!is_open)
         fprintf(stderr, "%s\n", error.message);
     ASSERT(is_open);
-    for (int i = 0; !node_status(harness_node()).is_serving ||
+    for (int i = 0; !node_is_serving(harness_node()) ||
                     node_machine_state(harness_node())->feature_level < machine_level_max();
          i++) {
         ASSERT(i < TURNS_MAX);

@@ -28,7 +28,7 @@ Test(snapshot_restore, slow_accepts_a_data_directory_with_a_trailing_slash)
         .timer_count_max = 64,
         .recv_buffer_count = 1,
         .recv_buffer_bytes = 4096,
-        .thread_counts = { 1, 1, 1, 1, 1, 1, 1, 1 },
+        .thread_counts = { 1, 1, 1, 1, 1, 1, 1, 1, 1 },
     };
     struct loop *loop = NULL;
     cr_assert_eq(loop_open(&loop, &loop_options, &error), LOOP_OK, "%s", error.message);
