@@ -93,6 +93,8 @@ ALL_CFLAGS  += -Wno-maybe-uninitialized -Wno-format-truncation
 # Only the server is optimised at link time, which would defeat the tests' --wrap.
 ALL_CFLAGS  += -flto -ffat-lto-objects
 ALL_LDFLAGS += -fno-lto
+# With -flto, gcc records the working directory despite -ffile-prefix-map.
+$(B)/obj/%.o: private override CC := PWD=/proc/self/cwd $(CC) -fdebug-prefix-map=/proc/self/cwd=.
 $(B)/obj/tools/%.o $(B)/obj/tests/%.o: private ALL_CFLAGS += -fno-lto
 $(B)/holdfastd: private ALL_LDFLAGS += -flto=auto
 endif
