@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 
-from harness.cluster import WAIT_S, Cluster
+from harness.cluster import WAIT_S, Cluster, leader_of
 from harness.rpc import TIMED_OUT, Client, Put, Range
 
 
@@ -141,8 +141,9 @@ def test_health_watch():
             serving, not_serving = b"\x08\x01", b"\x08\x02"
             while next(watch) != serving:  # a busy machine may cause an election in between
                 pass
-            cluster.nodes[1].kill()
-            cluster.nodes[2].kill()
+            leader = leader_of(cluster)
+            for node in sorted(cluster.nodes[1:], key=lambda n: n is leader):  # no election fits in between
+                node.kill()
             assert next(watch) == not_serving
             assert check(readiness, timeout=WAIT_S) == not_serving
             assert check(b"", timeout=WAIT_S) == serving
