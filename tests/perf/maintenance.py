@@ -17,7 +17,7 @@ def command(session, cluster, name):
     status = cluster.statuses()[0][1]
     commands = {
         rows.MAINTENANCE_SNAPSHOT: ["snapshot", "save", os.path.join(cluster.directory, "snapshot")],
-        rows.MAINTENANCE_HASH: ["endpoint", "hashkv"],
+        rows.MAINTENANCE_HASH: ["endpoint", "hashkv", "--command-timeout", "600s"],
         rows.MAINTENANCE_DEFRAG: ["defrag", "--command-timeout", "600s"],
         rows.MAINTENANCE_COMPACT: ["compaction", str(status["header"]["revision"]), "--physical",
                                    "--command-timeout", "600s"],
