@@ -17,6 +17,7 @@ struct scenario {
     uint32_t node_count; /* 0: 3 */
 };
 
+extern const struct scenario scenarios_of_compression[];
 extern const struct scenario scenarios_of_writes[];
 extern const struct scenario scenarios_of_reads[];
 extern const struct scenario scenarios_of_round_trips[];

@@ -4,7 +4,6 @@
 
 #include "lease.pb-c.h"
 #include "server/node/inspect.h"
-#include "server/node/replica/state.h"
 #include "tests/sim/scenario.h"
 
 static uint32_t any_node(struct scenario_run *s)
@@ -621,54 +620,7 @@ static void test_busy_loop(struct scenario_run *s)
     scenario_host(s, 0)->busy_us = 0;
 }
 
-/* ---- compressed values ---- */
-
-enum { PADDING_BYTES = 12 << 10 };
-
-static const char *start_compressing(struct scenario_run *s)
-{
-    static char padding[PADDING_BYTES + 1];
-    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        scenario_host(s, i)->compress_bytes_max = 1 << 20;
-        scenario_host(s, i)->memtable_bytes_max = 1 << 20;
-    }
-    scenario_start(s);
-    return memset(padding, 'v', PADDING_BYTES);
-}
-
-static void test_compressed_order(struct scenario_run *s)
-{
-    const char *padding = start_compressing(s);
-    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        struct scenario_op *large = scenario_begin_put(s, i, "key", padding);
-        int64_t revision = scenario_put(s, i, "key", "small");
-        scenario_expect(s, scenario_await(s, large)->revision == revision - 1, "it was overtaken");
-    }
-}
-
-/* The memtables count against the quota, so a follower would otherwise raise NOSPACE. */
-static void test_compressed_catch_up(struct scenario_run *s)
-{
-    const char *padding = start_compressing(s);
-    uint32_t leader = scenario_leader(s);
-    struct sim_host *follower = scenario_host(s, scenario_other(s, leader, leader));
-    sim_host_pause(follower);
-    for (int i = 0; i < 800; i++)
-        scenario_put(s, leader, "key", padding);
-    follower->fsync_us = 20 * 1000;
-    sim_host_resume(follower);
-    for (int step = 0; step < 5000 && !scenario_has_failed(s); step++) {
-        scenario_advance_us(s, 200);
-        size_t bytes = kv_unflushed_bytes(sim_host_node(follower)->kv);
-        scenario_expect(s, bytes < 5 << 20, "its memtables have %zu bytes", bytes);
-    }
-}
-
 const struct scenario scenarios_of_writes[] = {
-    { "compressed-order", "a write keeps its place while it is compressed", test_compressed_order,
-      0 },
-    { "compressed-catch-up", "a short log cannot overfill the memtables", test_compressed_catch_up,
-      0 },
     { "etcd-13766", "no member skips an entry, wherever it is killed", test_13766, 0 },
     { "etcd-14370", "a single member acknowledges only durable writes", test_14370, 1 },
     { "etcd-15548", "rolling restarts raise no false alarm", test_15548, 0 },
