@@ -385,7 +385,9 @@ static enum range_outcome count_range(struct range_context *c, struct scan_resul
         return RANGE_DONE;
     }
     uint64_t steps_max = c->steps_max == UINT64_MAX ? UINT64_MAX : COUNT_STEPS_MAX;
-    struct kv_counting counting = { .on_loop = c->on_loop, .steps_left = steps_max };
+    struct kv_counting counting = { .on_loop = c->on_loop,
+                                    .unflushed = c->unflushed,
+                                    .steps_left = steps_max };
     uint64_t count;
     bool known;
     enum kv_err err = kv_view_count(c->view, range, &counting, &count, &known);
@@ -520,16 +522,14 @@ static enum etcd_error revision_check(const struct range_context *c, int64_t *re
     return *revision < c->compact_revision ? ETCD_E_COMPACTED : ETCD_OK;
 }
 
-int64_t range_precount(struct range_context *c, const Etcdserverpb__RangeRequest *r)
+bool range_count_unflushed(struct kv_view *view, int64_t revision,
+                           const Etcdserverpb__RangeRequest *r, int64_t *ret_delta)
 {
     struct key_range keys = key_range_of(r->key, r->range_end);
-    int64_t revision = r->revision;
-    struct scan_result g = { .request = r };
-    enum kv_err kv_err;
-    if (r->limit <= 0 || key_range_is_empty(&keys) || revision_check(c, &revision) != ETCD_OK)
-        return -1;
-    struct kv_range range = range_of_keys(&keys, revision);
-    return count_range(c, &g, &range, &kv_err) == RANGE_DONE ? g.total : -1;
+    if ((r->limit <= 0 && !r->count_only) || keys.is_point)
+        return false;
+    struct kv_range range = range_of_keys(&keys, r->revision > 0 ? r->revision : revision);
+    return kv_view_count_unflushed(view, &range, COUNT_STEPS_MAX, ret_delta);
 }
 
 static Etcdserverpb__RangeResponse *assemble(struct range_context *c, struct scan_result *g)

@@ -50,17 +50,19 @@ struct range_context {
     const atomic_bool *is_cancelled; /* optional; set when the job is cancelled */
     bool on_loop; /* runs on the event loop, where counting is faster (storage/kv/kv.h) */
     uint32_t visible_changes;  /* only this many changes of `revision` are visible; 0: all */
-    const int64_t *precount;   /* result of range_precount for the range, or NULL */
+    const int64_t *precount;   /* the count of the range, if it is known, or NULL */
+    const int64_t *unflushed;  /* from range_count_unflushed, or NULL */
     struct range_split *split; /* NULL: the whole response; not for transactions */
 };
 
 /* Whether the requested order is that of a scan: ascending by key. */
 bool range_is_in_key_order(const Etcdserverpb__RangeRequest *request);
 
-/* Counts the whole range of a paginated request before it goes to a job, which cannot use the
- * memtables' counts as the loop can. Returns -1 if the count is not needed or would be slow on the
- * loop too. Call it on the loop while the view has no open cursor. */
-int64_t range_precount(struct range_context *context, const Etcdserverpb__RangeRequest *request);
+/* Counts the memtables' part of a range before the request goes to a job, which would have to scan
+ * them. Returns false if the count is not needed, or would be slow on the loop too. `revision` is
+ * the job's. Event loop only; it never reads the disk. */
+bool range_count_unflushed(struct kv_view *view, int64_t revision,
+                           const Etcdserverpb__RangeRequest *request, int64_t *ret_delta) MUST_USE;
 
 /* Converts a key range to the form that cursors and counts take. */
 struct key_range;

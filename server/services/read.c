@@ -57,7 +57,8 @@ struct read_job {
     struct slice request; /* packed */
     struct slice partial; /* packed */
     struct deferred_ops deferred;
-    int64_t precount;         /* -1: no count */
+    bool has_unflushed;
+    int64_t unflushed;        /* see range_count_unflushed */
     struct range_split split; /* bytes_max is 0 if the response cannot be streamed */
     /* The outcome. */
     enum range_outcome outcome;
@@ -183,7 +184,7 @@ static enum range_outcome job_execute(struct read_job *job)
         .compact_revision = job->base.compact_revision,
         .steps_max = job->is_cold ? LOOP_STEPS_MAX : UINT64_MAX,
         .is_cancelled = &job->base.is_cancelled,
-        .precount = job->precount >= 0 ? &job->precount : NULL,
+        .unflushed = job->has_unflushed ? &job->unflushed : NULL,
         .split = job->split.bytes_max > 0 ? &job->split : NULL,
     };
     ProtobufCMessage *response;
@@ -293,20 +294,6 @@ static struct range_split split_of(const struct read_call *r)
                                  .measures_rest = true };
 }
 
-static int64_t precount(const struct read_job *job, const struct read_call *r)
-{
-    struct range_context context = {
-        .view = job->base.view,
-        .on_loop = true,
-        .revision = job->base.revision,
-        .compact_revision = job->base.compact_revision,
-        .steps_max = LOOP_STEPS_MAX,
-    };
-    if (r->kind != READ_RANGE)
-        return -1;
-    return range_precount(&context, (const Etcdserverpb__RangeRequest *)r->request);
-}
-
 static const struct api_job_type long_type = { .pool = IO_POOL_READ,
                                                .run = job_run,
                                                .done = job_done };
@@ -346,7 +333,10 @@ static struct api_job *job_new(struct read_call *r, bool is_cold)
     if (has_request && api_job_open_view(base)) {
         job->gapless_revision = keyspace_gapless(r->call->keyspace)->revision;
         api_job_limit_memory(base, r->long_read.needs_oversize);
-        job->precount = base->api->cold.is_cold ? -1 : precount(job, r);
+        job->has_unflushed =
+            r->kind == READ_RANGE &&
+            range_count_unflushed(base->view, base->revision,
+                                  (const Etcdserverpb__RangeRequest *)r->request, &job->unflushed);
         if (!is_cold)
             job->split = split_of(r);
         return base;

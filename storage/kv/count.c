@@ -23,6 +23,7 @@ struct counting {
     struct key_interval keys;
     int64_t revision;
     bool on_loop;
+    const int64_t *unflushed;
     uint64_t steps_left;
     int64_t count;
     bool in_budget; /* false: the step budget ran out */
@@ -120,6 +121,12 @@ static void count_memtable(struct counting *c, const struct memtable *m)
         changes_subtract(c, m, memtable_seek_inserted(m, c->revision));
 }
 
+static void count_memtables(struct counting *c)
+{
+    for (size_t i = 0; i < c->view->memtable_count && c->in_budget; i++)
+        count_memtable(c, c->view->memtables[i]);
+}
+
 /* ---- changes published after the revision ---- */
 
 /* Subtracts the store's changes above the revision, one at a time. *ret_done is false if there are
@@ -183,8 +190,10 @@ static enum kv_err count_run(struct counting *c)
     if (err != STORE_OK || !c->in_budget)
         return kv_err_of_store(err);
     if (c->revision >= c->view->published) {
-        for (size_t i = 0; i < c->view->memtable_count && c->in_budget; i++)
-            count_memtable(c, c->view->memtables[i]);
+        if (c->unflushed)
+            c->count += *c->unflushed;
+        else
+            count_memtables(c);
         return KV_OK;
     }
     bool done;
@@ -194,19 +203,37 @@ static enum kv_err count_run(struct counting *c)
     return keys_walk(c);
 }
 
-enum kv_err kv_view_count(struct kv_view *view, const struct kv_range *range,
-                          struct kv_counting *counting, uint64_t *ret_count, bool *ret_known)
+static struct counting counting_of(struct kv_view *view, const struct kv_range *range,
+                                   const struct kv_counting *counting)
 {
-    ASSERT(!view->is_scanning);
     ASSERT(range->revision >= 0);
-    struct counting c = {
+    return (struct counting){
         .view = view,
         .keys = { .start = range->start, .end = range->end, .end_is_open = range->end_is_open },
         .revision = range->revision,
         .on_loop = counting->on_loop,
+        .unflushed = counting->unflushed,
         .steps_left = counting->steps_left,
         .in_budget = true
     };
+}
+
+bool kv_view_count_unflushed(struct kv_view *view, const struct kv_range *range, uint64_t steps_max,
+                             int64_t *ret_delta)
+{
+    struct counting c =
+        counting_of(view, range, &(struct kv_counting){ .on_loop = true, .steps_left = steps_max });
+    if (!key_interval_is_empty(&c.keys))
+        count_memtables(&c);
+    *ret_delta = c.count;
+    return c.in_budget;
+}
+
+enum kv_err kv_view_count(struct kv_view *view, const struct kv_range *range,
+                          struct kv_counting *counting, uint64_t *ret_count, bool *ret_known)
+{
+    ASSERT(!view->is_scanning);
+    struct counting c = counting_of(view, range, counting);
     enum kv_err err = key_interval_is_empty(&c.keys) ? KV_OK : count_run(&c);
     if (err == KV_OK && c.in_budget && c.count < 0)
         err = KV_E_CORRUPT; /* the memtables delete more keys than the store has */

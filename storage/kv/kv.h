@@ -232,7 +232,8 @@ struct kv_counting {
     /* On the event loop, each memtable is counted with two searches. Other threads scan the
      * memtables, visiting at most all unflushed records in the range. */
     bool on_loop;
-    uint64_t steps_left; /* steps left: about one per row of the store, more for long keys */
+    const int64_t *unflushed; /* from kv_view_count_unflushed, which saves that scan; may be NULL */
+    uint64_t steps_left;      /* steps left: about one per row of the store, more for long keys */
 };
 
 /* Counts the live keys of [start, end) exactly, at a revision that is not compacted. Published keys
@@ -242,6 +243,11 @@ struct kv_counting {
 enum kv_err kv_view_count(struct kv_view *view, const struct kv_range *range,
                           struct kv_counting *counting, uint64_t *ret_count, bool *ret_known)
     MUST_USE;
+
+/* Computes the memtables' part of kv_view_count, without reading the store. Returns false if that
+ * takes more than steps_max. Event loop only. */
+bool kv_view_count_unflushed(struct kv_view *view, const struct kv_range *range, uint64_t steps_max,
+                             int64_t *ret_delta) MUST_USE;
 
 /* If a flush of this key would split a block of the counts, verifies the keys that it would have to
  * count. Event loop only. */

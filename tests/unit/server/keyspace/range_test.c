@@ -419,6 +419,15 @@ Test(range, a_job_counts_any_number_of_unflushed_keys)
     cr_assert_eq(run(c, r, &response, &error), RANGE_DONE);
     cr_assert_eq(response->count, KEYS);
     cr_assert_eq(response->n_kvs, 1);
+
+    /* With the loop's help, it takes hardly any. */
+    int64_t unflushed;
+    c.unflushed = &unflushed;
+    c.steps_max = 16;
+    r->revision = revision - 3;
+    cr_assert(range_count_unflushed(view, revision, r, &unflushed));
+    cr_assert_eq(run(c, r, &response, &error), RANGE_DONE);
+    cr_assert_eq(response->count, KEYS - 3);
 }
 
 /* ---- ranges larger than one batch ---- */

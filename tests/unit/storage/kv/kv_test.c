@@ -131,16 +131,19 @@ static void check_count(struct kv_view *view, struct kv_model *m, const struct k
         want += r && !r->tombstone && slice_compare(m->keys[k], range->start) >= 0 &&
                 (range->end_is_open || slice_compare(m->keys[k], range->end) < 0);
     }
-    for (int i = 0; i < 4; i++) {
-        struct kv_counting counting = { .on_loop = i % 2 == 0,
+    int64_t unflushed;
+    cr_assert(kv_view_count_unflushed(view, range, UINT64_MAX, &unflushed));
+    for (int i = 0; i < 6; i++) {
+        struct kv_counting counting = { .on_loop = i % 3 == 0,
+                                        .unflushed = i % 3 == 1 ? &unflushed : NULL,
                                         .steps_left =
-                                            i < 2 ? UINT64_MAX : prng_below(&m->prng, 60) };
+                                            i < 3 ? UINT64_MAX : prng_below(&m->prng, 60) };
         uint64_t steps_max = counting.steps_left;
         uint64_t count = 0;
         bool known = false;
         cr_assert_eq(kv_view_count(view, range, &counting, &count, &known), KV_OK);
         cr_assert_leq(counting.steps_left, steps_max);
-        cr_assert(known || i >= 2);
+        cr_assert(known || i >= 3);
         cr_assert(!known || count == want, "%lu, not %lu, at %ld", count, want, range->revision);
     }
 }
