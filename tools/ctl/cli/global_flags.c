@@ -4,6 +4,9 @@
 
 const struct flag ctl_endpoints_flag =
     FLAG("endpoints", FLAG_LIST, "127.0.0.1:2379", "gRPC endpoints: host:port,host:port");
+const struct flag ctl_standby_endpoints_flag =
+    FLAG("standby-endpoints", FLAG_LIST, "",
+         "endpoints of the standbys; after a failover, the two lists swap roles");
 const struct flag ctl_socket_flag =
     FLAG("socket", FLAG_TEXT, "",
          "connect as root through a local member's control socket (or data directory)");
@@ -59,6 +62,7 @@ const struct flag ctl_help_flag =
 
 static const struct flag *const all[] = {
     &ctl_endpoints_flag,
+    &ctl_standby_endpoints_flag,
     &ctl_socket_flag,
     &ctl_dial_timeout_flag,
     &ctl_command_timeout_flag,
