@@ -163,6 +163,7 @@ struct peer_link {
     bool was_up;            /* the link was up, and the process is not known to have died */
     struct peer_conn *conn;
     char why_down[PEER_WHY_BYTES]; /* the last failure, truncated */
+    uint64_t refused_ms;           /* when the last dial was refused; 0: it ended otherwise */
     struct log_limit failure_limit;
 };
 

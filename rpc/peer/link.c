@@ -191,6 +191,7 @@ static void link_not_connected(struct peer_member *m, int32_t result)
 {
     struct peer_link *l = &m->dial;
     bool is_dead = result == -ECONNREFUSED && l->was_up && addr_equal(&l->addr, &l->up_addr);
+    l->refused_ms = result == -ECONNREFUSED ? io_now_ms(m->net->options.io) : 0;
     if (result == -ECONNREFUSED && l->backoff_ms > PEER_REFUSED_BACKOFF_MS)
         l->backoff_ms = PEER_REFUSED_BACKOFF_MS;
     link_connect_next(m, result == -ECANCELED ? -ETIMEDOUT : result);

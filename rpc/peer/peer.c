@@ -288,6 +288,18 @@ const char *peer_net_why_down(const struct peer_net *net, uint64_t member)
     return m && !peer_link_is_up(m) ? m->dial.why_down : "";
 }
 
+const char *peer_net_own_url(const struct peer_net *net)
+{
+    return net->own_urls[0];
+}
+
+bool peer_net_is_refused(const struct peer_net *net, uint64_t member)
+{
+    const struct peer_member *m = peer_net_find(net, member);
+    return m && !peer_link_is_up(m) && !m->accepted && m->dial.refused_ms != 0 &&
+           io_now_ms(net->options.io) - m->dial.refused_ms < 10ull * PEER_REFUSED_BACKOFF_MS;
+}
+
 void peer_net_redial_now(struct peer_net *net, uint64_t member)
 {
     struct peer_member *m = peer_net_find(net, member);

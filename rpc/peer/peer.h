@@ -413,6 +413,8 @@ void peer_net_set_epoch(struct peer_net *net, uint64_t epoch);
 
 /* Sets the URLs sent in future Hellos. They are copied; any that exceed the limits are omitted. */
 void peer_net_set_own_urls(struct peer_net *net, const char *const *urls, size_t url_count);
+/* Returns the first of them, by which the members know a standby. */
+const char *peer_net_own_url(const struct peer_net *net);
 
 /* Starts dialling a member, trying its URLs ("http://host:port"; copied) in turn. For an existing
  * member, replaces the URLs but keeps an established link. */
@@ -435,6 +437,9 @@ void peer_net_disconnect(struct peer_net *net, uint64_t member, const char *why)
 /* Returns why the link to the member was lost or its last dial failed. Returns "" if the link is
  * up, has not failed yet, or does not exist. Valid until the next event. */
 const char *peer_net_why_down(const struct peer_net *net, uint64_t member);
+
+/* Whether there is no connection in either direction, and a dial has just been refused. */
+bool peer_net_is_refused(const struct peer_net *net, uint64_t member);
 
 /* Dials the member now, skipping the backoff. */
 void peer_net_redial_now(struct peer_net *net, uint64_t member);

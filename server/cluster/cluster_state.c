@@ -51,9 +51,11 @@ static bool member_to_pb(const struct node *node, const struct membership_member
     pb->is_started = member->has_incarnation;
     pb->replaces = member->replaces;
     pb->is_in_maintenance = member->is_in_maintenance;
-    pb->level_max = node_level_supported_by(node, member->id);
     pb->auto_promote = member->auto_promote != AUTO_PROMOTE_NO;
-    progress_to_pb(node, pb);
+    if (node->status.role == RAFT_LEADER) {
+        pb->level_max = node_level_supported_by(node, member->id);
+        progress_to_pb(node, pb);
+    }
     return true;
 }
 
@@ -100,20 +102,26 @@ static void witness_to_pb(const struct node_witness_status *status, Holdfastpb__
     pb->n_half = status->half->count;
 }
 
+static bool has_links(const struct node *node)
+{
+    return node->peers && !node_is_read_only(node);
+}
+
 bool node_cluster_state_pack(const struct node *node, struct arena *a, struct slice *ret_bytes)
 {
     Holdfastpb__MemberState members[RAFT_MEMBERS_MAX];
     Holdfastpb__MemberState *pointers[RAFT_MEMBERS_MAX];
     Holdfastpb__ClusterStateResponse response = HOLDFASTPB__CLUSTER_STATE_RESPONSE__INIT;
     const struct membership *m = &node->membership;
-    response.leader = node->status.leader;
+    response.leader = node->status.role == RAFT_LEADER ? node->status.leader : 0;
     response.level = machine_state(node->machine)->feature_level;
     Holdfastpb__WitnessState witness = HOLDFASTPB__WITNESS_STATE__INIT;
     struct node_witness_status status = node_witness_status(node);
     witness_to_pb(&status, &witness);
     response.witness = status.is_wanted ? &witness : NULL;
-    struct placement_matrix matrix;
-    node_measure_matrix(node, &matrix);
+    struct placement_matrix matrix = { .count = 0 };
+    if (has_links(node))
+        node_measure_matrix(node, &matrix);
     response.members = pointers;
     response.n_members = m->member_count;
     for (uint32_t i = 0; i < m->member_count; i++) {
@@ -133,4 +141,45 @@ bool node_cluster_state_pack(const struct node *node, struct arena *a, struct sl
             return false;
     }
     return pb_arena_pack(a, &response.base, ret_bytes);
+}
+
+static bool links_to_pb(const struct node *node, struct arena *a, Holdfastpb__NodeView *view)
+{
+    view->heard = arena_alloc(a, RAFT_MEMBERS_MAX * sizeof *view->heard);
+    view->silent = arena_alloc(a, RAFT_MEMBERS_MAX * sizeof *view->silent);
+    view->refusing = arena_alloc(a, RAFT_MEMBERS_MAX * sizeof *view->refusing);
+    if (!view->heard || !view->silent || !view->refusing)
+        return false;
+    for (uint32_t i = 0; has_links(node) && i < node->membership.member_count; i++) {
+        uint64_t id = node->membership.members[i].id;
+        if (id == node->record.member_id)
+            continue;
+        if (node_measure_hears(node, id))
+            view->heard[view->n_heard++] = id;
+        else
+            view->silent[view->n_silent++] = id;
+        if (peer_net_is_refused(node->peers, id))
+            view->refusing[view->n_refusing++] = id;
+    }
+    return true;
+}
+
+Holdfastpb__NodeView *node_view(const struct node *node, struct arena *a)
+{
+    Holdfastpb__NodeView *view = arena_alloc(a, sizeof *view);
+    struct slice state;
+    if (!view || !node_cluster_state_pack(node, a, &state))
+        return NULL;
+    holdfastpb__node_view__init(view);
+    view->state = (Holdfastpb__ClusterStateResponse *)pb_arena_unpack(
+        a, &holdfastpb__cluster_state_response__descriptor, state);
+    view->cluster_id = node_status(node).cluster_id;
+    view->term = node->status.term;
+    view->leader = node->status.leader;
+    if (node->peers)
+        view->peer_url = (char *)(uintptr_t)peer_net_own_url(node->peers);
+    view->is_read_only = node_is_read_only(node);
+    view->refuses_clients = node_auth_refusal(node) != ETCD_OK;
+    view->is_witness_excluded = node_witness_status(node).is_excluded;
+    return view->state && links_to_pb(node, a, view) ? view : NULL;
 }

@@ -83,7 +83,7 @@ static bool rpc_send(struct node *node, struct node_rpc *rpc)
 }
 
 /* Returns false if the RPC has already failed. */
-static bool rpc_begin(struct node *node, struct node_rpc *rpc)
+static bool rpc_begin(struct node *node, struct node_rpc *rpc, uint64_t timeout_ms)
 {
     struct node_rpcs *rpcs = node->rpcs;
     rpc->node = NULL;
@@ -96,7 +96,7 @@ static bool rpc_begin(struct node *node, struct node_rpc *rpc)
                   (struct slice){ 0 });
         return false;
     }
-    uint64_t deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
+    uint64_t deadline_ms = io_now_ms(node->io) + timeout_ms;
     if (rpcs->outgoing_count == NODE_RPCS_MAX ||
         !io_timer_set(node->io, &rpc->timer, deadline_ms)) {
         rpc->done(rpc, ETCD_E_TOO_MANY_REQUESTS, (struct slice){ 0 });
@@ -117,13 +117,19 @@ static bool rpc_begin(struct node *node, struct node_rpc *rpc)
 
 void node_call_leader(struct node *node, struct node_rpc *rpc)
 {
-    if (rpc_begin(node, rpc))
+    if (rpc_begin(node, rpc, node->requests.timeout_ms))
         node_want_turn(node);
 }
 
 void node_call_member(struct node *node, uint64_t member, struct node_rpc *rpc)
 {
-    if (!rpc_begin(node, rpc))
+    node_call_member_within(node, member, rpc, node->requests.timeout_ms);
+}
+
+void node_call_member_within(struct node *node, uint64_t member, struct node_rpc *rpc,
+                             uint64_t timeout_ms)
+{
+    if (!rpc_begin(node, rpc, timeout_ms))
         return;
     struct peer_rpc_request sent = { rpc->id, rpc->request };
     rpc->to = member;

@@ -40,6 +40,9 @@ void node_call_leader(struct node *node, struct node_rpc *rpc);
 /* Sends the RPC to a specific member, which need not be the leader. Fails with ETCD_E_UNHEALTHY if
  * that member is unreachable. The request is borrowed only for this call. */
 void node_call_member(struct node *node, uint64_t member, struct node_rpc *rpc);
+/* The same, with another timeout than that of a client's request. */
+void node_call_member_within(struct node *node, uint64_t member, struct node_rpc *rpc,
+                             uint64_t timeout_ms);
 void node_cancel_rpc(struct node_rpc *rpc);
 
 /* Handles another member's request for our statistics. Packs a MemberStatsResponse into the arena,

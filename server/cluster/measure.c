@@ -26,6 +26,7 @@ struct link {
     uint32_t took_us[MEASURE_SAMPLES]; /* by seq; 0: not sent */
     uint64_t replied_ms;               /* 0: never */
     uint64_t reported_ms;              /* likewise */
+    uint64_t up_ms;                    /* when it was added, or last connected */
     uint64_t replied_seq;
     struct peer_ping report;
     struct histogram round_trips;
@@ -106,6 +107,15 @@ static uint32_t link_us(const struct node *node, uint64_t id, uint64_t now_us,
                             ? figure_of(now_us - node->measure->sent_us[i])
                             : link->took_us[i];
     return percentile_us(samples_us, ret_peak_us);
+}
+
+/* A new link counts until it has had time for its first ping. */
+bool node_measure_hears(const struct node *node, uint64_t member)
+{
+    const struct link *link = link_to(node, member);
+    return peer_net_is_up(node->peers, member) &&
+           (!link || is_old(node, member) ||
+            is_recent(node, max_u64(link->replied_ms, link->up_ms)));
 }
 
 /* A flush reports no progress while it commits, which takes seconds on a healthy disk. */
@@ -275,7 +285,7 @@ static void links_follow_config(struct node *node)
     for (uint32_t i = 0; i < m->member_count; i++) {
         uint64_t id = m->members[i].id;
         if (id != node->record.member_id && !link_to(node, id))
-            link_to(node, 0)->id = id;
+            *link_to(node, 0) = (struct link){ .id = id, .up_ms = io_now_ms(node->io) };
     }
 }
 
@@ -412,7 +422,9 @@ static void measure_configure_peers(struct node *node, struct peer_options *opti
 
 static void measure_on_link(struct node *node, uint64_t member, bool is_up)
 {
-    (void)member;
+    struct link *link = link_to(node, member);
+    if (is_up && link)
+        link->up_ms = io_now_ms(node->io);
     if (is_up && node->measure->seq == 0)
         schedule(node);
 }

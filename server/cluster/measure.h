@@ -18,6 +18,9 @@ enum { MEASURE_INTERVAL_MS = 200, MEASURE_SAMPLES = 15 };
  * knows. If the two ends of a link disagree, it has the worse figure. Works on any member. */
 void node_measure_matrix(const struct node *node, struct placement_matrix *ret_matrix);
 
+/* Whether the link to the member works, judging only from this end. */
+bool node_measure_hears(const struct node *node, uint64_t member);
+
 /* Returns the times of all pings that the member has answered within MEASURE_SAMPLES intervals, or
  * NULL if we do not ping it. Valid until the end of the turn. */
 const struct histogram *node_measure_round_trips(const struct node *node, uint64_t member);

@@ -499,6 +499,8 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
     add(d, COMPONENT_SERVER, &server_component, d);
     d->monitor.origins = d->options.flags->cors;
     d->monitor.hosts = d->options.flags->host_whitelist;
+    d->monitor.host_id =
+        d->options.flags->host_id[0] != '\0' ? d->options.flags->host_id : d->options.host_name;
     d->monitor.tls_clients = d->tls_setup.clients;
     d->monitor.tls_members = d->tls_setup.members;
     d->monitor.has_gateway = d->options.flags->enable_grpc_gateway;

@@ -64,6 +64,7 @@ struct daemon_options {
     const struct options *flags;            /* as parsed */
     const char *store_path;                 /* NULL: in the member directory */
     const char *control_socket;             /* path of the control socket; NULL: none */
+    const char *host_name;                  /* the default of --host-id; NULL: unknown */
     const struct operator_keys *encryption; /* at rest; used only during open; NULL: none */
     const struct node_record *record;       /* from lifecycle_start */
     struct daemon_sizes sizes;

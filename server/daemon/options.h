@@ -88,6 +88,7 @@ struct options {
     struct options_urls join; /* peer URLs of members */
     bool force_new_cluster;
     const char *zone;
+    const char *host_id;
     struct options_urls spare; /* peer URLs of members */
     uint64_t leader_priority;
     uint64_t replace_after_ms;

@@ -88,6 +88,8 @@ static const struct flag *const flags[] = {
            "set"),
     OPTION(zone, "zone", FLAG_TEXT, "",
            "failure domain of this member, such as a rack or datacenter"),
+    OPTION(host_id, "host-id", FLAG_TEXT, "",
+           "physical machine that this member runs on; the default is the host name"),
     OPTION(leader_priority, "leader-priority", FLAG_UINT, "0",
            "leadership preference; the healthy member with the highest priority leads",
            .max = MEMBERSHIP_PRIORITY_MAX),

@@ -41,13 +41,14 @@ struct monitor {
     uint64_t started_s;               /* Unix time */
     const char *origins;              /* --cors */
     const char *hosts;                /* --host-whitelist */
+    const char *host_id;              /* identifies the machine; NULL: unknown */
     const struct tls *tls_clients;    /* this and the next may be NULL */
     const struct tls *tls_members;
-    struct archives *archive;            /* NULL: none */
-    const struct log_sender *log_sender; /* NULL: none */
-    const struct standby *standby;       /* NULL: this is a member */
-    const int64_t *disk_free_bytes;      /* NULL: not measured; negative: unknown */
-    const uint64_t *old_data_bytes;      /* set together with disk_free_bytes */
+    struct archives *archive;       /* NULL: none */
+    struct log_sender *log_sender;  /* NULL: none */
+    const struct standby *standby;  /* NULL: this is a member */
+    const int64_t *disk_free_bytes; /* NULL: not measured; negative: unknown */
+    const uint64_t *old_data_bytes; /* set together with disk_free_bytes */
     struct history *history;
     struct rendering metrics;
     struct rendering vars;

@@ -12,6 +12,9 @@ struct totals {
     uint64_t writes;
     uint64_t watch_events;
     uint64_t cpu_us;
+    uint64_t refused;
+    uint64_t timed_out;
+    uint64_t connections_refused;
     struct histogram calls;
     struct histogram syncs;
     struct histogram rtts;
@@ -68,12 +71,16 @@ static void add_sample(struct history *h, const struct services *s, const struct
 {
     struct io *io = s->api.options.io;
     struct node_counters node = node_counters(s->api.options.node);
+    const struct grpc_counters *calls = grpc_server_counters(grpc);
     struct totals now = {
         .now_us = now_us,
         .watch_events = hub_counters(s->watches.hub).events,
         .syncs = node.journal_times,
         .rtts = node.round_trips,
         .cpu_us = process_cpu_us(),
+        .refused = node.requests_refused + calls->calls_busy + calls->calls_refused,
+        .timed_out = node.requests_timed_out,
+        .connections_refused = calls->connections.refused,
     };
     const struct totals *last = &h->last;
     read_calls(&now, grpc);
@@ -92,6 +99,9 @@ static void add_sample(struct history *h, const struct services *s, const struct
     sample->rtt_p99_us = (uint32_t)histogram_quantile_us(&now.rtts, &last->rtts, 0.99);
     sample->pause_us = (uint32_t)histogram_quantile_us(&now.turns, &last->turns, 1);
     sample->cpu_us = (uint32_t)(now.cpu_us - last->cpu_us);
+    sample->refused = (uint32_t)(now.refused - last->refused);
+    sample->timed_out = (uint32_t)(now.timed_out - last->timed_out);
+    sample->connections_refused = (uint32_t)(now.connections_refused - last->connections_refused);
     sample->store_bytes = node_used_bytes(s->api.options.node);
     h->last = now;
 }

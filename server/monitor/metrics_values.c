@@ -130,5 +130,6 @@ void metrics_values_read(const struct monitor *p, struct values *v)
     read_witness(v, node);
     read_measurements(v, node);
     v->log_sender = log_sender_counters(p->log_sender);
-    v->process = process_usage();
+    if (p->loop) /* otherwise the process is not this node's own, as in the simulator */
+        v->process = process_usage();
 }

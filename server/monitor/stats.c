@@ -11,7 +11,9 @@
 #include "server/backup/archiver/inventory.h"
 #include "server/backup/format/keys.h"
 #include "server/backup/standby/log_sender.h"
+#include "server/cluster/cluster_state.h"
 #include "server/cluster/leader_rpc.h"
+#include "server/health/health.h"
 #include "server/monitor/history.h"
 #include "server/monitor/metrics.h"
 #include "server/node/witness.h"
@@ -177,6 +179,7 @@ static bool fill_standbys(const struct monitor *p, struct arena *a,
     if (!p->log_sender)
         return true;
     const struct log_sender_standby *from = log_sender_standbys(p->log_sender);
+    uint64_t now_ms = io_now_ms(p->api->options.io);
     uint64_t applied = node_machine_state(p->api->options.node)->applied.index;
     Holdfastpb__StandbyStats *standbys = arena_alloc(a, LOG_SENDER_STANDBYS_MAX * sizeof *standbys);
     to->standbys = arena_alloc(a, LOG_SENDER_STANDBYS_MAX * sizeof *to->standbys);
@@ -188,9 +191,29 @@ static bool fill_standbys(const struct monitor *p, struct arena *a,
         holdfastpb__standby_stats__init(&standbys[i]);
         standbys[i].peer_url = (char *)(uintptr_t)from[i].peer_url;
         standbys[i].entries_behind = applied - min_u64(applied, from[i].index);
-        standbys[i].silent_ms = io_now_ms(p->api->options.io) - from[i].served_ms;
+        standbys[i].silent_ms = from[i].served_ms != 0 ? now_ms - from[i].served_ms : UINT64_MAX;
+        standbys[i].unseen_ms = max_u64(now_ms - from[i].seen_ms, 1);
         to->standbys[to->n_standbys++] = &standbys[i];
     }
+    return true;
+}
+
+static void standby_forget(struct log_sender *sender, const char *address)
+{
+    for (size_t i = 0; i < LOG_SENDER_STANDBYS_MAX; i++)
+        if (slice_equal(health_address(slice_of_text(log_sender_standbys(sender)[i].peer_url)),
+                        health_address(slice_of_text(address))))
+            log_sender_forget(sender, i);
+}
+
+static bool fill_view(const struct monitor *p, struct arena *a, Holdfastpb__MemberStatsResponse *to)
+{
+    to->view = node_view(p->api->options.node, a);
+    if (!to->view)
+        return false;
+    to->view->revision = api_header(p->api).revision;
+    if (p->host_id)
+        to->view->host = (char *)(uintptr_t)p->host_id;
     return true;
 }
 
@@ -230,6 +253,8 @@ static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, str
     const struct api *api = p->api;
     if (request->probes_witness)
         node_witness_refresh(api->options.node);
+    if (request->forgets_standby[0] != '\0' && p->log_sender)
+        standby_forget(p->log_sender, request->forgets_standby);
     if (!fill_security(api, a, to))
         return false;
     to->id = node_status(api->options.node).member_id;
@@ -238,6 +263,7 @@ static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, str
     to->version = (char *)(uintptr_t)HOLDFAST_VERSION;
     return metrics_fill(p, a, to) && fill_methods(p, a, to) && fill_slowest(api, a, to) &&
            fill_backup(p->archive, a, to) && fill_tls(p, a, to) &&
+           (!request->gathers || fill_view(p, a, to)) &&
            (!request->lists_standbys || fill_standbys(p, a, to)) &&
            (!request->lists_backups || fill_inventory(p->archive, a, to)) &&
            history_fill(p->history, request->after_ms, a, to);

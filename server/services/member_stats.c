@@ -5,9 +5,8 @@
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"
 #include "server/cluster/leader_rpc.h"
+#include "server/services/gather.h"
 #include "server/services/handlers.h"
-
-enum { RESPONSE_BYTES_MAX = 512 << 10 }; /* arena limit for building a response */
 
 /* A request to another member. It outlives a cancelled call, because that member does the work
  * anyway. */
@@ -18,32 +17,11 @@ struct stats_query {
     struct budget_detached charge; /* of BUDGET_MEMBER_RPCS */
 };
 
-static bool is_root(struct api_call *call)
-{
-    struct caller_perms perms;
-    bool has_all = caller_perms_ref(call, &perms) == ETCD_OK && perms.has_all;
-    caller_perms_unref(&perms);
-    return has_all;
-}
-
-/* Removes what would help an attacker. A repository's errors may quote a URL with a password. */
-static void redact(Holdfastpb__MemberStatsResponse *response)
-{
-    static char redacted[] = "the details require the root role";
-    Holdfastpb__BackupStats *backup = response->backup;
-    response->security = NULL;
-    if (backup && backup->error[0] != '\0')
-        backup->error = redacted;
-    if (backup && backup->fence_error[0] != '\0')
-        backup->fence_error = redacted;
-}
-
 static void reply(struct api_call *call, Holdfastpb__MemberStatsResponse *response)
 {
     Etcdserverpb__ResponseHeader header = api_header(call->api);
     response->header = &header;
-    if (!is_root(call))
-        redact(response);
+    service_report_redact(call, response);
     api_call_reply(call, &response->base);
 }
 
@@ -51,7 +29,7 @@ static void reply_own(struct api_call *call, const Holdfastpb__MemberStatsReques
 {
     struct arena a;
     Holdfastpb__MemberStatsResponse response = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
-    arena_init(&a, RESPONSE_BYTES_MAX);
+    arena_init(&a, SERVICE_REPORT_BYTES_MAX);
     if (services_of(call)->fill_stats(services_of(call)->stats_owner, request, &a, &response))
         reply(call, &response);
     else
@@ -62,7 +40,7 @@ static void reply_own(struct api_call *call, const Holdfastpb__MemberStatsReques
 static void reply_bytes(struct api_call *call, struct slice bytes)
 {
     struct arena a;
-    arena_init(&a, RESPONSE_BYTES_MAX);
+    arena_init(&a, SERVICE_REPORT_BYTES_MAX);
     Holdfastpb__MemberStatsResponse *response = (Holdfastpb__MemberStatsResponse *)pb_arena_unpack(
         &a, &holdfastpb__member_stats_response__descriptor, bytes);
     if (response)
@@ -135,10 +113,12 @@ void service_operations_member_stats(struct api_call *call, const ProtobufCMessa
 {
     const Holdfastpb__MemberStatsRequest *r = (const Holdfastpb__MemberStatsRequest *)request;
     const struct api *api = call->api;
-    enum etcd_error error =
-        r->lists_standbys || r->lists_backups ? caller_check(call, ACCESS_ADMIN, NULL) : ETCD_OK;
+    bool needs_root = r->lists_standbys || r->lists_backups || r->forgets_standby[0] != '\0';
+    enum etcd_error error = needs_root ? caller_check(call, ACCESS_ADMIN, NULL) : ETCD_OK;
     if (error != ETCD_OK)
         api_call_finish(call, error);
+    else if (r->gathers || r->assesses)
+        service_gather(call, r);
     else if (r->id != 0 && !membership_by_id(node_membership(api->options.node), r->id))
         api_call_finish(call, ETCD_E_MEMBER_NOT_FOUND);
     else if (r->id != 0 && r->id != node_status(api->options.node).member_id)

@@ -99,18 +99,25 @@ def test_heading_shows_fault_tolerance(page):
         assert page.run("document.querySelectorAll('table.stacks tbody tr').length") == 3
         others[0].kill()
         page.shows("h1", "Degraded: one more failure loses quorum")
-        page.wait_for("document.querySelector('.findings').innerText.includes('n2 is unreachable')")
+        page.wait_for("document.querySelector('.findings').innerText.includes('n2 is down')")
         wait_until(lambda: dot_colors(page) == ["good", "bad", "good"])
         wait_until(lambda: texts(page, ".latencies td.bad") == 4 * ["broken"])
         others[1].kill()
         page.shows("h1", "Unavailable: quorum is lost")
         page.click(".findings a")
-        page.wait_for("document.querySelector('.finding[open]').innerText.includes('start the members')")
+        page.wait_for("document.querySelector('.finding[open]').innerText.includes('Start the members')")
         page.click("#views a", "Cluster")
         node.kill()
         page.shows("h1", "State unknown")
         assert dot_colors(page) == 3 * ["quiet"]
         page.errors()  # discard the errors of requests without a quorum
+
+
+def test_the_root_path_leads_to_the_console_and_headings_keep_their_acronyms(node, page):
+    page.open(node.client_url)
+    page.click("#views a", "Alarms")
+    contains(page, "main", "CA expires")
+    assert {"CRL expired", "No leader"} <= set(texts(page, "summary"))
 
 
 def test_a_degraded_member_is_named(page):
@@ -252,7 +259,7 @@ def test_the_cluster_view_does_not_need_the_root_role(page):
         wait_until(lambda: dot_colors(page) == ["good", "good", "bad"])
         second.kill()
         page.shows("h1", "Unavailable: quorum is lost")
-        assert sum("cluster/state" in error and "403" in error for error in page.errors()) == 1
+        assert not any("403" in error for error in page.errors())
 
 
 def test_a_slow_login_does_not_look_like_a_lost_leader(page):
@@ -261,7 +268,7 @@ def test_a_slow_login_does_not_look_like_a_lost_leader(page):
         enable_auth(node)
         page.open(console(node))
         page.wait_for("document.querySelector('dialog').open")
-        page.wait_for("(window.timeout ??= AbortSignal.timeout(3000)).aborted")  # as has that of the first request
+        page.wait_for("(window.timeout ??= AbortSignal.timeout(5000)).aborted")  # as has that of the first request
         page.press("root", Keys.TAB, "secret", Keys.ENTER)
         page.wait_for("document.querySelector('h1').innerText !== 'Connecting…'")
         assert page.text("h1") == "Single member: no fault tolerance"
@@ -362,7 +369,7 @@ def test_standbys_are_shown(tmp_path, page):
             wait_replicating(group.start())
             put(node, b"key", b"value")
             page.open(console(node))
-            page.shows(".others", f"Standby {group.nodes[0].peer_url} streams from n1 and is caught up")
+            page.shows(".others", f"Standby 127.0.0.1:{group.nodes[0].peer_port} streams from n1 and is caught up")
             page.open(console(group.nodes[0]))
             page.shows("h1", "Standby: read-only")
             assert texts(page, ".findings .bad") == []
@@ -373,8 +380,9 @@ def test_standbys_are_shown(tmp_path, page):
             page.errors()  # a standby rejects everything but serializable reads
             page.open(console(node))
             group.nodes[0].kill()
-            contains(page, ".others", "ago; it is down, disconnected or follows the archive")
-            assert page.run("document.querySelector('.others .dot').className") == "dot quiet"
+            contains(page, ".others", "ago: it is down or cut off")
+            page.shows("h1", "Degraded: a standby needs attention")
+            assert page.run("document.querySelector('.others .dot').className") == "dot warn"
 
 
 def message(*fields):
@@ -452,7 +460,7 @@ def test_a_secret_is_hidden_until_asked_for(node, page, name, encode, changed):
     assert "(hidden)" not in page.text("pre") and (name == "damaged" or "hunter2" in page.text("pre"))
 
 
-def test_backups_view_shows_the_latest_restore_point(tmp_path, tmp_path_factory, page):
+def test_backups_view_shows_the_latest_restore_point(tmp_path, page):
     with Cluster(1, [*FAST, f"--backup-repository=file://{tmp_path}"]) as cluster:
         node = cluster.start().nodes[0]
         put(node, b"key", b"value")
@@ -461,9 +469,8 @@ def test_backups_view_shows_the_latest_restore_point(tmp_path, tmp_path_factory,
         page.wait_for("document.querySelector('.target input')")
         page.run("document.querySelector('.target input').focus()")
         page.press(Keys.HOME)
-        command = shlex.split(page.text("section pre").replace("URL", f"file://{tmp_path}"))
-        command[-1] = str(tmp_path_factory.mktemp("restored") / "data")
-        holdfastctl(node.endpoint, *command[1:])
+        command = shlex.split(page.text("section pre").replace("PREFIX", "key"))
+        holdfastctl(node.endpoint, *command[1:], f"--repository=file://{tmp_path}", f"--into={node.endpoint}")
 
 
 def test_backups_view_lists_base_backups_and_restore_points_for_root(tmp_path, page):

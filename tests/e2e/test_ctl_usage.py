@@ -109,7 +109,8 @@ def test_reports_of_a_cluster():
         survive = report(at, "survive")
         assert (survive["voters"], survive["quorum"], survive["tolerates_any_member"]) == (3, 2, True)
         assert {tuple(f["members"]): f["is_available"] for f in survive["failures"]} == {
-            ("n1",): True, ("n2",): True, ("n3",): True, ("n1", "n2"): False, ("n1", "n3"): False, ("n2", "n3"): False}
+            ("n1",): True, ("n2",): True, ("n3",): True, ("n1", "n2"): False, ("n1", "n3"): False, ("n2", "n3"): False,
+            ("n1", "n2", "n3"): False}  # their host
         ctl(at, "put", "key", "value")
         top = report(at, "top", "--interval=100ms")
         assert "/etcdserverpb.KV/Put" in [method["method"] for method in top["methods"]]

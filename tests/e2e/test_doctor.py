@@ -14,7 +14,7 @@ from harness.tls import TlsNode, server_flags
 
 EXIT_CODES = {"ok": 0, "warning": 0, "failed": 1, "unknown": 2}
 CHECKS = {"quorum", "failure-domains", "alarms", "versions", "clock-skew", "disk-latency", "disk-space", "quota",
-          "certificates", "backups", "security"}
+          "performance", "certificates", "backups", "security"}
 
 
 def doctor(endpoint, *flags):
@@ -38,7 +38,7 @@ def wait_findings(endpoint, *expected, flags=()):
 def test_from_healthy_to_a_lost_quorum():
     with Cluster(3, FAST) as cluster:
         for node in cluster.nodes:
-            node.flags += ["--zone", f"zone-{node.name}"]
+            node.flags += ["--zone", f"zone-{node.name}", "--host-id", node.name]
         node, second, third = cluster.start().nodes
         wait_findings(node.endpoint, "quorum ok: 3 of 3", "failure-domains ok", "alarms ok", "versions ok",
                       "clock-skew ok", "quota ok: the fullest member", "backups warning: no archive is configured",

@@ -36,7 +36,7 @@ def test_a_standby_is_promoted(archived, standby):
     wait_until(lambda: has_value(standby, "key002", "leased"), "the write was not replicated")
     assert has_value(standby, "key001", "newer")
     assert b"caught up with" in holdfastctl(standby.endpoint, "standby", "status").stdout
-    assert b"the endpoint is a standby" in holdfastctl(standby.endpoint, "doctor", check=False).stderr
+    assert b"1 standby is replicating" in holdfastctl(standby.endpoint, "doctor", check=False).stdout
 
     refused = holdfastctl(standby.endpoint, "put", "key001", "mine", check=False)
     assert b"this is a standby" in refused.stderr

@@ -21,6 +21,8 @@ static const struct scenario *const tables[] = {
     scenarios_of_members,
     scenarios_of_watches,
     scenarios_of_alarms,
+    scenarios_of_health,
+    scenarios_of_site_health,
     scenarios_of_locks,
     scenarios_of_leases,
     scenarios_of_users,
@@ -101,7 +103,8 @@ static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t
                            is_of(c, scenarios_of_archived_round_trips) ||
                            is_of(c, scenarios_of_integrity) || is_of(c, scenarios_of_blank_disks) ||
                            is_of(c, scenarios_of_forcing),
-            .has_witness = is_of(c, scenarios_of_sites) || is_of(c, scenarios_of_site_round_trips),
+            .has_witness = is_of(c, scenarios_of_sites) || is_of(c, scenarios_of_site_health) ||
+                           is_of(c, scenarios_of_site_round_trips),
             .is_traced = r->is_traced,
             .is_logged = r->is_logged });
     if (is_drill)

@@ -32,6 +32,7 @@ extern const struct scenario scenarios_of_members[];
 extern const struct scenario scenarios_of_spares[];
 extern const struct scenario scenarios_of_watches[];
 extern const struct scenario scenarios_of_alarms[];
+extern const struct scenario scenarios_of_health[];
 extern const struct scenario scenarios_of_fences[];
 extern const struct scenario scenarios_of_locks[];
 extern const struct scenario scenarios_of_leases[];
@@ -64,6 +65,7 @@ enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct me
 enum etcd_error scenario_change_both(struct scenario_run *s, uint32_t node,
                                      struct member_change what, struct member_change also);
 extern const struct scenario scenarios_of_sites[];            /* with a witness */
+extern const struct scenario scenarios_of_site_health[];      /* likewise */
 extern const struct scenario scenarios_of_site_round_trips[]; /* likewise */
 
 /* Adds the users root and guest, and enables authentication. */

@@ -298,7 +298,7 @@ static bool client_call_packed(struct client *c, const struct client_method *met
             memcpy(name, client_endpoint(c), sizeof name);
             cause = ret_result->error;
         }
-        if (!client_next_endpoint(c, deadline_ms))
+        if (c->options.tries_once || !client_next_endpoint(c, deadline_ms))
             break;
     }
     /* Return an error from the server unchanged. Otherwise use etcd's text for a missed deadline,

@@ -51,6 +51,7 @@ struct client_options {
     uint32_t call_timeout_ms;   /* > 0, per call, including retries */
     uint64_t receive_bytes_max; /* > 0, per response */
     const char *token;          /* sent with every call, and never renewed; copied; NULL: none */
+    bool tries_once;            /* a failed call is not retried */
     bool trace;                 /* log connections and calls on stderr */
 };
 

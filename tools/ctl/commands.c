@@ -91,6 +91,7 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_standby_switch_command,
     &ctl_standby_promote_command,
     &ctl_standby_lost_command,
+    &ctl_standby_forget_command,
     &ctl_unfence_command,
 
     &ctl_migrate_command,

@@ -97,22 +97,30 @@ static void response_send(struct node *node, uint64_t reader,
     node_log_respond(node, reader, &sent);
 }
 
-/* Overwrites the standby's own item, or else the one that was served longest ago. */
+/* Returns the standby's own item, or else replaces the one that was seen longest ago. */
+static struct log_sender_standby *standby_seen(struct log_sender *r, const char *peer_url)
+{
+    struct log_sender_standby seen = { .seen_ms = io_now_ms(r->options.io) };
+    struct log_sender_standby *oldest = r->standbys;
+    snprintf(seen.peer_url, sizeof seen.peer_url, "%s", peer_url);
+    repository_text_sanitize(seen.peer_url);
+    for (struct log_sender_standby *s = oldest; s < r->standbys + LOG_SENDER_STANDBYS_MAX; s++) {
+        if (strcmp(s->peer_url, seen.peer_url) == 0) {
+            s->seen_ms = seen.seen_ms;
+            return s;
+        }
+        if (s->seen_ms < oldest->seen_ms)
+            oldest = s;
+    }
+    *oldest = seen;
+    return oldest;
+}
+
 static void standby_record(const struct query *q)
 {
-    struct log_sender *r = q->log_sender;
-    struct log_sender_standby *item = r->standbys;
-    for (struct log_sender_standby *s = item; s < r->standbys + LOG_SENDER_STANDBYS_MAX; s++) {
-        if (strcmp(s->peer_url, q->peer_url) == 0) {
-            item = s;
-            break;
-        }
-        if (s->served_ms < item->served_ms)
-            item = s;
-    }
-    memcpy(item->peer_url, q->peer_url, sizeof item->peer_url);
+    struct log_sender_standby *item = standby_seen(q->log_sender, q->peer_url);
     item->index = q->after.index;
-    item->served_ms = io_now_ms(r->options.io);
+    item->served_ms = item->seen_ms;
 }
 
 static void query_end(struct query *q, const struct peer_log_response *response)
@@ -259,6 +267,8 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
         return;
     }
     const char *conflict = node_conflict_refusal(r->options.node, query->history);
+    if (query->is_probe && !conflict)
+        standby_seen(r, query->peer_url);
     if (conflict || query->is_probe) {
         response_send(r->options.node, reader,
                       &(struct peer_log_response){ .refusal = conflict ? conflict : "" });
@@ -281,7 +291,6 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
                          .read_index = { .done = on_read_index, .ignores_suspension = true },
                          .lacks_read_index = query->needs_read_index };
     snprintf(q->peer_url, sizeof q->peer_url, "%s", query->peer_url);
-    repository_text_sanitize(q->peer_url);
     if (q->lacks_read_index && node_status(r->options.node).raft.leader != 0)
         node_read(r->options.node, &q->read_index);
 }
@@ -342,4 +351,9 @@ struct log_sender_counters log_sender_counters(const struct log_sender *r)
 const struct log_sender_standby *log_sender_standbys(const struct log_sender *r)
 {
     return r->standbys;
+}
+
+void log_sender_forget(struct log_sender *r, size_t i)
+{
+    r->standbys[i] = (struct log_sender_standby){ .seen_ms = 0 };
 }

@@ -15,7 +15,7 @@
  * Thread:   the loop's. Segments are packed in jobs.
  * Bounds:   LOG_SENDER_QUERIES_MAX concurrent queries, each for LOG_SENDER_SEGMENT_BYTES_MAX or a
  *           single entry. Further queries are refused and counted. It remembers the
- *           LOG_SENDER_STANDBYS_MAX standbys that it has served most recently.
+ *           LOG_SENDER_STANDBYS_MAX standbys that it has seen most recently.
  * Errors:   the reason is sent to the standby. */
 #ifndef SERVER_BACKUP_STANDBY_LOG_SENDER_H
 #define SERVER_BACKUP_STANDBY_LOG_SENDER_H
@@ -44,11 +44,12 @@ struct log_sender_counters {
     uint64_t refused;    /* queries beyond the cap */
 };
 
-/* A standby as of its last query that was not refused. For display only. */
+/* A standby that has polled this member or streamed from it. For monitoring only. */
 struct log_sender_standby {
     char peer_url[PEER_URL_BYTES_MAX + 1]; /* as it reports it, in printable ASCII; "": unused */
     uint64_t index;                        /* of its last entry */
-    uint64_t served_ms;                    /* io_now_ms */
+    uint64_t served_ms; /* io_now_ms of its last query that was not refused; 0: none */
+    uint64_t seen_ms;   /* of that query or its last probe */
 };
 
 struct log_sender;
@@ -62,5 +63,8 @@ struct log_sender_counters log_sender_counters(const struct log_sender *r);
 /* Returns LOG_SENDER_STANDBYS_MAX items in no particular order, valid until control returns to the
  * loop. */
 const struct log_sender_standby *log_sender_standbys(const struct log_sender *r);
+
+/* Clears item i of those. */
+void log_sender_forget(struct log_sender *r, size_t i);
 
 #endif

@@ -1,7 +1,6 @@
 // alarms.js: the Alarms view, which shows each finding with its section of the runbook.
 
-import { findings } from "./checks.js";
-import { cluster, onChange } from "./cluster.js";
+import { cluster, findings, onChange } from "./cluster.js";
 import { h, show } from "./dom.js";
 
 let sections; // alert name -> lines of its section
@@ -45,11 +44,18 @@ function render(lines) {
 
 // ---- the view ----
 
+// Turns HoldfastCAExpires into "CA expires". Other sections have ordinary headings.
+function headingOf(name) {
+  if (!/^Holdfast[A-Z]\w*$/.test(name)) return name;
+  const words = name.match(/[A-Z]+(?![a-z])|[A-Z][a-z]+|\d+/g).slice(1);
+  return words.map((word, i) => (i > 0 && /[a-z]/.test(word) ? word.toLowerCase() : word)).join(" ");
+}
+
 function finding(f, opened) {
-  return h("details", { class: `finding ${f.level}`, open: opened, "data-key": f.alert + f.text },
+  return h("details", { class: `finding ${f.level}`, open: opened, "data-key": f.subject + f.text },
     h("summary", null, f.text),
-    h("div", { class: "runbook" }, render(sections?.get(f.alert) ?? []),
-      h("p", { class: "quiet" }, `docs/runbook.md, ${f.alert}`)));
+    h("div", { class: "runbook" }, h("p", null, inline(f.fix)), render(sections?.get(f.subject) ?? []),
+      h("p", { class: "quiet" }, `docs/runbook.md, ${f.subject}`)));
 }
 
 export function open(root, path) {
@@ -58,10 +64,10 @@ export function open(root, path) {
     show(root,
       h("h1", null, cluster.isStale ? "State unknown" : found.length === 0 ? "No problems detected" : "Problems detected"),
       found.length === 0 && h("p", null, "The console runs only basic checks. For full coverage, load deploy/observability/alerts.yaml into Prometheus."),
-      found.length > 0 && h("section", null, found.map((f) => finding(f, path ? f.alert === path : found.length === 1))),
+      found.length > 0 && h("section", null, found.map((f) => finding(f, path ? f.subject === path : found.length === 1))),
       h("section", null, h("h2", null, "Runbook"),
         [...(sections?.keys() ?? [])].map((name) => h("details", { class: "finding", "data-key": name },
-          h("summary", null, name.replace(/^Holdfast/, "").replace(/(?!^)([A-Z])/g, (c) => ` ${c.toLowerCase()}`)),
+          h("summary", null, headingOf(name)),
           h("div", { class: "runbook" }, render(sections.get(name)))))));
   };
   draw();

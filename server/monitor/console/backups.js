@@ -59,7 +59,8 @@ function timeline(b, view, redraw) {
       h("label", { class: "target" }, `Recovery target: ${target}`,
         h("input", { type: "range", min: first, max: last, value: view.target ?? last, "aria-valuetext": target,
           oninput: (event) => { view.target = Number(event.target.value); redraw(); } })),
-      command(`holdfastctl restore --repository URL --time "${target}" --data-dir DIRECTORY`)]);
+      h("p", null, "To bring back the keys under a prefix, run this with the operator's context:"),
+      command(`holdfastctl restore --prefix PREFIX --time "${target}"`)]);
 }
 
 const omitted = (count) => count > 0 && h("p", { class: "quiet" }, `Older ones that are not shown: ${number(count)}.`);
@@ -116,7 +117,7 @@ function archived(b, view, redraw) {
     b.baseAge > 0 && b.restorable > 0 && timeline(b, view, redraw),
     inventory(view),
     h("p", null, "To test a restore into a temporary directory and measure the recovery time, run:"),
-    command("holdfastctl backup drill --repository URL"),
+    command("holdfastctl backup drill"),
     h("p", { class: "quiet" }, "See ", manual("recovery.md"), " for point-in-time recovery of a key prefix or the whole cluster."),
   ];
 }

@@ -19,7 +19,6 @@ FILE_BYTES(access_js, "access.js");
 FILE_BYTES(alarms_js, "alarms.js");
 FILE_BYTES(api_js, "api.js");
 FILE_BYTES(backups_js, "backups.js");
-FILE_BYTES(checks_js, "checks.js");
 FILE_BYTES(cluster_js, "cluster.js");
 FILE_BYTES(diff_js, "diff.js");
 FILE_BYTES(dom_js, "dom.js");
@@ -57,7 +56,6 @@ static const struct console_file {
     { "/console/alarms.js", js_type, alarms_js, alarms_js_end },
     { "/console/api.js", js_type, api_js, api_js_end },
     { "/console/backups.js", js_type, backups_js, backups_js_end },
-    { "/console/checks.js", js_type, checks_js, checks_js_end },
     { "/console/cluster.js", js_type, cluster_js, cluster_js_end },
     { "/console/diff.js", js_type, diff_js, diff_js_end },
     { "/console/dom.js", js_type, dom_js, dom_js_end },
@@ -139,12 +137,17 @@ static void refuse(struct http_request *h, enum console_mode mode)
 
 bool console_on_request(enum console_mode mode, struct http_request *h)
 {
+    bool is_read = http_method(h) == METHOD_GET || http_method(h) == METHOD_HEAD;
+    if (is_read && mode != CONSOLE_OFF && slice_equal(http_path(h), slice_of_text("/"))) {
+        http_respond_text(h, 302, text_type, "Location: /console\r\n", slice_of_text("Found\n"));
+        return true;
+    }
     const struct console_file *file = files;
     while (file < files + FILE_COUNT && !slice_equal(http_path(h), slice_of_text(file->path)))
         file++;
     if (file == files + FILE_COUNT)
         return false;
-    if (http_method(h) != METHOD_GET && http_method(h) != METHOD_HEAD) {
+    if (!is_read) {
         http_respond_text(h, 405, text_type, "Allow: GET\r\n",
                           slice_of_text("Method Not Allowed\n"));
     } else if (mode == CONSOLE_OFF || (mode == CONSOLE_AUTO && !is_local(h))) {

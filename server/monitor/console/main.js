@@ -1,8 +1,7 @@
 // main.js: routing, theme and login.
 
 import { hasToken, logIn, logOut, setLogin, userName } from "./api.js";
-import { findings } from "./checks.js";
-import { begin, cluster, nameOf, onChange } from "./cluster.js";
+import { begin, cluster, findings, nameOf, onChange } from "./cluster.js";
 import { show } from "./dom.js";
 import * as alarms from "./alarms.js";
 import * as backups from "./backups.js";

@@ -1,69 +1,28 @@
 // overview.js: the Cluster view: fault tolerance, members, requests and limits.
 
-import { CAUGHT_UP_ENTRIES, cluster, faultTolerance, memberOf, onChange, quantile, statOf } from "./cluster.js";
-import { DEGRADATIONS, findings } from "./checks.js";
-import { bytes, clock, duration, h, headRow, number, plural, show, span } from "./dom.js";
+import { cluster, findings, memberOf, onChange, quantile, statOf } from "./cluster.js";
+import { bytes, clock, duration, h, headRow, number, plural, show } from "./dom.js";
 import { strips } from "./strips.js";
 
 // ---- fault tolerance ----
 
-// Returns [level, text].
-function verdict(s) {
-  if (cluster.isStale) return ["", "State unknown"];
-  if (cluster.isStandby) return ["", "Standby: read-only"];
-  if (s.voters === 0) return ["", "Connecting…"];
-  if (!s.hasQuorum) return ["bad", "Unavailable: quorum is lost"];
-  if (cluster.leader === "0") return ["bad", "No leader"];
-  if (s.voters === 1) return ["good", "Single member: no fault tolerance"];
-  if (s.tolerated === 0) return ["warn", "Degraded: one more failure loses quorum"];
-  return ["good", `Healthy: tolerates ${plural(s.tolerated, "failure")}`];
-}
-
-function standbyReasons() {
-  const stat = (name) => statOf(memberOf(cluster.self), name);
-  return `This standby follows ${stat("holdfast_standby_follows_member") ? "a member" : "the archive"}, ` +
-    `and is ${span(stat("holdfast_standby_behind_seconds") / 1e6)} behind.`;
-}
-
-function reasons(s) {
-  const texts = [`${s.healthy} of ${plural(s.voters, "voter")} ${s.healthy === 1 ? "is" : "are"} healthy; quorum is ${s.needed}.`];
-  const critical = s.zones.filter((z) => !z.isTolerated).map((z) => z.zone);
-  const safe = s.zones.filter((z) => z.isTolerated).map((z) => z.zone);
-  if (s.hasQuorum && s.zones.length > 1 && critical.length === 0) texts.push("Tolerates the loss of any one zone.");
-  else if (s.hasQuorum && s.zones.length > 1) {
-    texts.push(`Losing zone ${critical.join(" or ")} loses quorum${safe.length > 0 ? `; losing ${safe.join(" or ")} does not` : ""}.`);
-  }
-  return texts.join(" ");
-}
-
 function headline() {
-  const s = faultTolerance();
-  const [level, text] = verdict(s);
+  const { level, subject, text } = cluster.isStale ? { level: "", subject: "State unknown" } : cluster.headline;
   const found = findings();
   return h("section", { class: "headline" },
-    h("h1", { class: level }, text),
-    h("p", null, !cluster.isStale && (cluster.isStandby ? standbyReasons() : s.voters > 0 && reasons(s))),
+    h("h1", { class: level }, subject),
+    h("p", null, text),
     found.length > 0 && h("ul", { class: "findings" }, found.slice(0, 4).map((f) =>
-      h("li", { class: f.level }, h("a", { href: `#/alarms/${f.alert}` }, f.text))),
+      h("li", { class: f.level }, h("a", { href: `#/alarms/${f.subject}` }, f.text))),
     found.length > 4 && h("li", null, h("a", { href: "#/alarms" }, `${found.length - 4} more`))));
 }
 
 // ---- members ----
 
-function stateOf(m) {
-  if (cluster.isStale) return ["quiet", "unknown"];
-  if (!m.started) return ["warn", "never started"];
-  if (!m.up) return ["bad", "down"];
-  if (cluster.isStandby) return ["quiet", "running"];
-  if (m.inMaintenance) return ["warn", "in maintenance"];
-  if (!m.healthy) return ["warn", m.behind > 0 ? `${number(m.behind)} entries behind` : "catching up"];
-  return m.isDegraded ? ["warn", "degraded"] : ["good", "healthy"];
-}
-
 function roleOf(m) {
   if (cluster.isStandby) return "standby";
   if (m.id === cluster.leader) return "leader";
-  return m.votes ? (m.up ? "follower" : "voter") : m.autoPromote ? "learner, to be promoted" : "learner";
+  return m.votes ? (m.verdict.level === "good" ? "follower" : "voter") : m.autoPromote ? "learner, to be promoted" : "learner";
 }
 
 function storeOf(m) {
@@ -76,7 +35,7 @@ function storeOf(m) {
 }
 
 function memberRow(m) {
-  const [level, state] = stateOf(m);
+  const [level, state] = cluster.isStale ? ["quiet", "unknown"] : [m.verdict.level, m.verdict.text];
   const recent = m.reachable ? m.rates ?? m.samples.at(-1) : undefined;
   const memory = statOf(m, "process_resident_memory_bytes");
   const cell = (label, ...content) => h("td", { "data-label": label, class: "number" }, content);
@@ -99,10 +58,7 @@ function memberRow(m) {
 
 function witnessLines() {
   const w = cluster.witness;
-  if (!w) return [];
-  if (cluster.leader === "0") return [["quiet", "Witness", "is in an unknown state without a leader"]];
-  if (w.isInUse) return [["warn", "Witness", "is in use: the leader depends on its vote"]];
-  return [w.healthy ? ["good", "Witness", "is usable"] : ["bad", "Witness", `is unusable${w.problem && `: ${w.problem}`}`]];
+  return w ? [[w.level, w.subject, w.problem ? `${w.text}: ${w.problem}` : w.text]] : [];
 }
 
 function spareLines() {
@@ -111,18 +67,7 @@ function spareLines() {
   return cluster.spares.map((s) => ["good", `Spare ${s.name}`, `is available at ${s.url}${s.zone && ` in zone ${s.zone}`}`]);
 }
 
-const STANDBY_SILENT_MS = 5000; // a standby that streams the log sends several requests per second
-
-function standbyLines() {
-  return cluster.standbys.map((s) => {
-    const name = `Standby ${s.url}`;
-    if (s.silent > STANDBY_SILENT_MS)
-      return ["quiet", name, `was last seen ${span(s.silent / 1000)} ago; it is down, disconnected or follows the archive`];
-    const behind = s.behind + s.source.behind;
-    return [behind > CAUGHT_UP_ENTRIES ? "warn" : "good", name,
-      `streams from ${s.source.name} and is ${behind > 0 ? `${plural(behind, "entry", "entries")} behind` : "caught up"}`];
-  });
-}
+const standbyLines = () => cluster.standbys.map((s) => [s.level, `Standby ${s.subject}`, s.text]);
 
 function memberNote() {
   if (cluster.isRestricted) return "Zones, maintenance mode, standbys and the names of spares require the root role.";
@@ -144,6 +89,8 @@ function memberTable() {
 }
 
 // ---- disks and links, as the leader sees them ----
+
+const DEGRADATIONS = { disk: "a slow disk", link: "slow or distant links", reach: "a broken link" };
 
 function latencyRow(m) {
   const cell = (level, text) => h("td", { class: `number ${level}` }, text);

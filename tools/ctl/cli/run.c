@@ -139,6 +139,7 @@ bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_
                  .skips_verify = ctl_flag_bool(&ctl->args, &ctl_insecure_skip_tls_verify_flag),
                  .is_default = !ctl_flag_bool(&ctl->args, &ctl_insecure_transport_flag) },
         .token = ctl->token,
+        .tries_once = ctl->tries_once,
         .trace = ctl_flag_bool(&ctl->args, &ctl_debug_flag),
     };
     struct client_error error;

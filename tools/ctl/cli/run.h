@@ -31,6 +31,7 @@ struct ctl {
     enum ctl_format format;
     const char *alias; /* "etcdctl" or "etcdutl" if invoked under that name, else NULL */
     bool hex;
+    bool tries_once;               /* as in client_options */
     bool values_only;              /* in the simple format, print no keys */
     char user[CTL_USER_BYTES_MAX]; /* "": no user */
     char password[CTL_USER_BYTES_MAX];

@@ -6,8 +6,9 @@
 
 #include "base/clock.h"
 #include "base/utf8.h"
+#include "server/health/health.h"
 
-static const struct client_method cluster_state = {
+const struct client_method ctl_cluster_state = {
     .path = "/holdfastpb.Operations/ClusterState",
     .response = &holdfastpb__cluster_state_response__descriptor,
     .reads_only = true,
@@ -46,16 +47,21 @@ static void members_sanitize(Holdfastpb__MemberState **members, size_t count)
     }
 }
 
+void ctl_state_sanitize(Holdfastpb__ClusterStateResponse *state)
+{
+    members_sanitize(state->members, state->n_members);
+    members_sanitize(state->spares, state->n_spares);
+}
+
 bool ctl_state_read(struct client *client, Holdfastpb__ClusterStateResponse **ret_state,
                     struct client_error *ret_error)
 {
     Holdfastpb__ClusterStateRequest request = HOLDFASTPB__CLUSTER_STATE_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
-    if (!client_call(client, &cluster_state, &request.base, &response, ret_error))
+    if (!client_call(client, &ctl_cluster_state, &request.base, &response, ret_error))
         return false;
     Holdfastpb__ClusterStateResponse *state = (Holdfastpb__ClusterStateResponse *)response;
-    members_sanitize(state->members, state->n_members);
-    members_sanitize(state->spares, state->n_spares);
+    ctl_state_sanitize(state);
     if (state->n_members > 0)
         qsort(state->members, state->n_members, sizeof *state->members, compare_names);
     *ret_state = state;
@@ -136,15 +142,6 @@ bool ctl_state_is_healthy(const Holdfastpb__MemberState *member)
     return member->is_up && member->is_caught_up;
 }
 
-uint64_t ctl_state_statistic(const Holdfastpb__MemberStatsResponse *r, const char *name)
-{
-    for (size_t i = 0; i < r->n_stats; i++) {
-        if (strcmp(r->stats[i]->name, name) == 0)
-            return r->stats[i]->value;
-    }
-    return 0;
-}
-
 /* Returns NULL if the member does not respond. */
 static Holdfastpb__MemberStatsResponse *statistics_fetch(const struct ctl *ctl, uint64_t id,
                                                          bool probes_witness)
@@ -165,7 +162,7 @@ uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id)
     Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, false);
     if (!r)
         return 0;
-    uint64_t time_s = ctl_state_statistic(r, "process_start_time_seconds");
+    uint64_t time_s = health_statistic(r, "process_start_time_seconds");
     protobuf_c_message_free_unpacked(&r->base, NULL);
     return time_s;
 }
@@ -187,8 +184,8 @@ bool ctl_state_reaches_witness(const struct ctl *ctl, uint64_t id)
         Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, i == 0);
         if (!r)
             break;
-        bool is_pending = ctl_state_statistic(r, "holdfast_witness_probe_pending") != 0;
-        bool is_usable = ctl_state_statistic(r, "holdfast_witness_usable") != 0;
+        bool is_pending = health_statistic(r, "holdfast_witness_probe_pending") != 0;
+        bool is_usable = health_statistic(r, "holdfast_witness_usable") != 0;
         protobuf_c_message_free_unpacked(&r->base, NULL);
         if (!is_pending)
             return is_usable;

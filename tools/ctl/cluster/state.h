@@ -16,6 +16,9 @@ bool ctl_state_get(const struct ctl *ctl, Holdfastpb__ClusterStateResponse **ret
 bool ctl_state_read(struct client *client, Holdfastpb__ClusterStateResponse **ret_state,
                     struct client_error *ret_error) MUST_USE;
 
+/* Replaces those control characters in a state that came from elsewhere. */
+void ctl_state_sanitize(Holdfastpb__ClusterStateResponse *state);
+
 /* Finds a member by name or hexadecimal ID. Returns NULL and sets *ret_error if there is none. */
 const Holdfastpb__MemberState *ctl_state_find(const Holdfastpb__ClusterStateResponse *state,
                                               const char *name_or_id, struct ctl_error *ret_error);
@@ -35,10 +38,9 @@ void ctl_state_print_spares(FILE *out, const Holdfastpb__ClusterStateResponse *s
 /* Returns true if the member is up and caught up. */
 bool ctl_state_is_healthy(const Holdfastpb__MemberState *member);
 
+extern const struct client_method ctl_cluster_state;
 /* Fetches any member's statistics; the endpoint forwards the request. */
 extern const struct client_method ctl_member_stats;
-/* Returns the named statistic, or 0 if the response lacks it. */
-uint64_t ctl_state_statistic(const Holdfastpb__MemberStatsResponse *r, const char *name);
 /* Returns the start time of the member's process in Unix seconds, or 0 if it is unknown. */
 uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id);
 enum { CTL_VERSION_BYTES = 64 };

@@ -10,6 +10,7 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "tools/ctl/cluster/survey.h"
 #include "tools/ctl/commands.h"
 
 static const struct flag interval_flag =
@@ -70,6 +71,23 @@ static void screen_draw(const char *text)
 
 /* ---- rendering ---- */
 
+/* After a failure, `t` keeps its last assessment, but not the one before. */
+static bool top_read(struct survey *survey, struct top *t, struct ctl_error *ret_error)
+{
+    const struct health *read = survey_read(survey, ret_error);
+    const struct health *before = read ? t->health : NULL;
+    t->health = read ? read : t->health;
+    t->count = t->health ? t->health->count : 0;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct health_member *m = &t->health->members[i];
+        t->members[i] = (struct top_member){ .health = m, .now = m->report };
+        for (size_t k = 0; before && k < before->count; k++)
+            if (before->members[k].id == m->id)
+                t->members[i].before = before->members[k].report;
+    }
+    return read != NULL;
+}
+
 static char *frame_of(const struct top *t, const struct ctl_error *error, bool is_colored)
 {
     char *text = NULL;
@@ -78,10 +96,9 @@ static char *frame_of(const struct top *t, const struct ctl_error *error, bool i
     if (!out)
         return NULL;
     if (error)
-        fprintf(out, "%s: %s\n",
-                t->count > 0 ? "The data shown is stale" : "No member is reachable",
+        fprintf(out, "%s: %s\n", t->health ? "The data shown is stale" : "No member is reachable",
                 error->cause.message);
-    if (t->count > 0)
+    if (t->health)
         top_show(out, t, is_colored);
     return fclose(out) == 0 ? text : NULL;
 }
@@ -95,7 +112,7 @@ static void wait_for_key(uint64_t interval_ms)
         should_quit = 1;
 }
 
-static void show_live(struct top *t, uint64_t interval_ms)
+static void show_live(struct survey *survey, struct top *t, uint64_t interval_ms)
 {
     struct termios before;
     struct ctl_error error;
@@ -103,23 +120,24 @@ static void show_live(struct top *t, uint64_t interval_ms)
     catch_signals();
     screen_open(&before);
     while (!should_quit) {
-        bool ok = top_read(t, &error);
+        bool is_first = !t->health;
+        bool ok = top_read(survey, t, &error);
         char *frame = frame_of(t, ok ? NULL : &error, is_colored);
         screen_draw(frame ? frame : "");
         free(frame);
         /* Rates need two samples, so take the second one early. */
-        wait_for_key(ok && t->count > 0 && !t->members[0].before ? 500 : interval_ms);
+        wait_for_key(ok && is_first ? 500 : interval_ms);
     }
     screen_close(&before);
 }
 
-static bool show_once(struct output *o, struct top *t, uint64_t interval_ms,
+static bool show_once(struct output *o, struct survey *survey, struct top *t, uint64_t interval_ms,
                       struct ctl_error *ret_error)
 {
-    if (!top_read(t, ret_error))
+    if (!top_read(survey, t, ret_error))
         return false;
     poll(NULL, 0, (int)interval_ms);
-    if (!top_read(t, ret_error))
+    if (!top_read(survey, t, ret_error))
         return false;
     if (o->is_json)
         top_show_json(o, t);
@@ -138,14 +156,14 @@ static enum ctl_exit top_run(struct ctl *ctl)
     if (interval_ms < 100 || interval_ms > 3600000)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "--interval must be between 100ms and 1h");
     struct output o = output_begin(ctl);
-    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &t.client, &error))
-        return output_end(&o, &error);
-    if (is_live && !o.is_json && !ctl_flag_bool(&ctl->args, &once_flag))
-        show_live(&t, interval_ms);
+    is_live = is_live && !o.is_json && !ctl_flag_bool(&ctl->args, &once_flag);
+    struct survey *survey =
+        survey_open(ctl, &(struct survey_options){ .probes_witness = !is_live });
+    if (is_live)
+        show_live(survey, &t, interval_ms);
     else
-        ok = show_once(&o, &t, interval_ms, &error);
-    top_done(&t);
-    client_close(t.client);
+        ok = show_once(&o, survey, &t, interval_ms, &error);
+    survey_close(survey);
     return output_end(&o, ok ? NULL : &error);
 }
 

@@ -8,7 +8,6 @@
 #include "base/number.h"
 #include "tools/ctl/cli/rows.h"
 #include "tools/ctl/cli/text.h"
-#include "tools/ctl/cluster/state.h"
 #include "tools/ctl/cluster/top.h"
 
 enum { METHODS_MAX = 64, METHODS_SHOWN = 8, SLOWEST_SHOWN = 8, SPARKLINE_WIDTH = 40 };
@@ -36,8 +35,8 @@ static struct histogram buckets_of(const Holdfastpb__MemberStatsResponse *r, con
 static bool has_interval(const struct top_member *m)
 {
     return m->now && m->before && m->now->unix_ms > m->before->unix_ms &&
-           ctl_state_statistic(m->now, "process_cpu_seconds_total") >=
-               ctl_state_statistic(m->before, "process_cpu_seconds_total");
+           health_statistic(m->now, "process_cpu_seconds_total") >=
+               health_statistic(m->before, "process_cpu_seconds_total");
 }
 
 static double seconds_of(const struct top_member *m)
@@ -155,112 +154,38 @@ static const char *method_name(const char *path)
     return slash ? slash + 1 : path;
 }
 
-/* ---- fault tolerance ---- */
+/* ---- the assessment ---- */
 
-static size_t voters_of(const struct top *t, bool only_healthy)
-{
-    size_t count = only_healthy ? t->is_witness_healthy : t->has_witness;
-    for (size_t i = 0; i < t->count; i++) {
-        const struct top_member *m = &t->members[i];
-        count += m->votes && (!only_healthy || (m->is_up && m->is_caught_up));
-    }
-    return count;
-}
-
-static void print_zones(FILE *out, const struct top *t)
-{
-    struct quorum_member members[QUORUM_MEMBERS_MAX];
-    for (size_t i = 0; i < t->count; i++) {
-        const struct top_member *m = &t->members[i];
-        members[i] = (struct quorum_member){ m->zone, m->votes, m->is_up && m->is_caught_up };
-    }
-    size_t count = t->count;
-    if (t->has_witness && count < QUORUM_MEMBERS_MAX)
-        members[count++] = (struct quorum_member){ "", true, t->is_witness_healthy };
-    for (size_t i = 0; i < t->count; i++) {
-        uint32_t zone = quorum_zone_mask(members, t->count, i);
-        bool is_first = (zone & ((1u << i) - 1)) == 0;
-        if (members[i].zone[0] != '\0' && is_first && !quorum_remains(members, count, zone))
-            fprintf(out, " Losing zone %s loses quorum.", members[i].zone);
-    }
-}
-
-static void show_health(FILE *out, const struct top *t, bool is_colored)
+static void show_health(FILE *out, const struct health *h, bool is_colored)
 {
     enum { GREEN = 32, YELLOW = 33, RED = 31 };
-    size_t voters = voters_of(t, false);
-    size_t healthy = voters_of(t, true);
-    size_t needed = voters / 2 + 1;
-    char text[64] = "Degraded: one more failure loses quorum";
-    int color = YELLOW;
-    if (healthy < needed || t->leader == 0) {
-        snprintf(text, sizeof text, "%s",
-                 healthy < needed ? "Unavailable: quorum is lost" : "No leader");
-        color = RED;
-    } else if (healthy > needed) {
-        snprintf(text, sizeof text, "Healthy: tolerates %zu failure%s", healthy - needed,
-                 healthy - needed == 1 ? "" : "s");
-        color = GREEN;
-    } else if (voters == 1) {
-        snprintf(text, sizeof text, "Single member: no fault tolerance");
-    }
+    static const int colors[HEALTH_STATUSES] = { GREEN, YELLOW, YELLOW, RED };
     if (is_colored)
-        fprintf(out, "\x1b[1;%dm%s\x1b[0m", color, text);
+        fprintf(out, "\x1b[1;%dm%s\x1b[0m", colors[h->headline_status], h->headline);
     else
-        fputs(text, out);
-    fprintf(out, ". %zu of %zu voters are healthy; quorum is %zu.", healthy, voters, needed);
-    if (healthy >= needed)
-        print_zones(out, t);
-    fprintf(out, "\nRevision %" PRIu64 ", term %" PRIu64 "\n", t->revision, t->term);
-}
-
-/* ---- alarms ---- */
-
-static const struct {
-    const char *statistic;
-    const char *text;
-    const char *section; /* in docs/runbook.md */
-} alarms[] = {
-    { "holdfast_alarm_nospace", "the cluster rejects puts", "HoldfastNoSpace" },
-    { "holdfast_alarm_moved", "fenced by a failover or migration", "HoldfastMoved" },
-    { "holdfast_suspended", "the cluster serves no clients while it waits for the repository",
-      "HoldfastSuspended" },
-    { "holdfast_state_differs", "data differs from another member's", "HoldfastStateDiffers" },
-    { "holdfast_disk_low", "disk is nearly full", "HoldfastDiskLow" },
-};
-
-static void show_alarms(FILE *out, const struct top *t)
-{
-    for (size_t i = 0; i < t->count; i++) {
-        const struct top_member *m = &t->members[i];
-        for (size_t k = 0; m->now && k < sizeof alarms / sizeof alarms[0]; k++) {
-            if (ctl_state_statistic(m->now, alarms[k].statistic) != 0)
-                fprintf(out, "%s: %s (runbook: %s)\n", m->name, alarms[k].text, alarms[k].section);
-        }
+        fputs(h->headline, out);
+    fprintf(out, ". %s\nRevision %" PRId64 ", term %" PRIu64 "\n", h->summary, h->view->revision,
+            h->view->term);
+    for (const struct health_finding *f = h->findings; f < h->findings + h->finding_count; f++) {
+        if (f->alert[0] != '\0')
+            fprintf(out, "%s (runbook: %s)\n", f->message, f->alert);
+        else if (f->status == HEALTH_FAILED)
+            fprintf(out, "%s\n", f->message);
     }
+    if (h->has_witness)
+        fprintf(out, "The witness %s\n", h->witness_text);
+    for (const struct health_standby *s = h->standbys; s < h->standbys + h->standby_count; s++)
+        if (s->status == HEALTH_OK)
+            fprintf(out, "Standby %s %s\n", s->address, s->text);
 }
 
-/* ---- backups ---- */
-
-/* Returns the leader's archive status, or else any member's, or NULL if none has an archive. */
-static const Holdfastpb__BackupStats *backup_of(const struct top *t)
+static void show_backup(FILE *out, const struct health *h)
 {
-    const Holdfastpb__BackupStats *found = NULL;
-    for (size_t i = 0; i < t->count; i++) {
-        const struct top_member *m = &t->members[i];
-        if (m->now && m->now->backup && (!found || m->id == t->leader))
-            found = m->now->backup;
-    }
-    return found;
-}
-
-static void show_backup(FILE *out, const struct top *t)
-{
-    const Holdfastpb__BackupStats *backup = backup_of(t);
-    if (!backup) {
+    const Holdfastpb__BackupStats *backup = h->backup;
+    if (h->lacks_archive)
         fputs("No archive is configured: point-in-time recovery is unavailable\n", out);
+    if (!backup)
         return;
-    }
     if (backup->restorable_ms == 0)
         fputs("No restore point yet\n", out);
     else
@@ -273,20 +198,6 @@ static void show_backup(FILE *out, const struct top *t)
 }
 
 /* ---- tables ---- */
-
-static struct cell state_cell(const struct top_member *m)
-{
-    struct cell c = { "healthy" };
-    if (!m->is_started)
-        snprintf(c.text, sizeof c.text, "never started");
-    else if (!m->is_up)
-        snprintf(c.text, sizeof c.text, "down");
-    else if (m->is_in_maintenance)
-        snprintf(c.text, sizeof c.text, "in maintenance");
-    else if (!m->is_caught_up)
-        snprintf(c.text, sizeof c.text, "%" PRIu64 " behind", m->entries_behind);
-    return c;
-}
 
 enum { MEMBER, ZONE, ROLE, STATE, RATE, P50, P99, JOURNAL, PEERS, STORE, MEMORY, CPU, COLUMNS };
 
@@ -315,8 +226,8 @@ static struct rates rates_of(const struct top_member *m)
     now = buckets_of(m->now, peers);
     before = buckets_of(m->before, peers);
     uint64_t peers_us = histogram_quantile_us(&now, &before, 0.99);
-    double cpu_us = (double)(ctl_state_statistic(m->now, "process_cpu_seconds_total") -
-                             ctl_state_statistic(m->before, "process_cpu_seconds_total"));
+    double cpu_us = (double)(health_statistic(m->now, "process_cpu_seconds_total") -
+                             health_statistic(m->before, "process_cpu_seconds_total"));
     return (struct rates){
         .requests = keys.rate,
         .p50_us = histogram_quantile_us(&keys.now, &keys.before, 0.5),
@@ -348,12 +259,13 @@ static void show_members(FILE *out, const struct top *t)
     struct ctl_rows rows = ctl_rows_make(headings, COLUMNS, t->count);
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
-        ctl_rows_set(&rows, i, MEMBER, "%s", m->name);
-        ctl_rows_set(&rows, i, ZONE, "%s", m->zone[0] ? m->zone : "-");
-        const char *voter = t->leader == 0 ? "voter" : "follower";
+        ctl_rows_set(&rows, i, MEMBER, "%s", m->health->name);
+        ctl_rows_set(&rows, i, ZONE, "%s", m->health->zone[0] ? m->health->zone : "-");
+        const char *voter = m->health->is_caught_up ? "follower" : "voter";
         ctl_rows_set(&rows, i, ROLE, "%s",
-                     m->id == t->leader ? "leader" : (m->votes ? voter : "learner"));
-        ctl_rows_set(&rows, i, STATE, "%s", state_cell(m).text);
+                     m->health == t->health->leader ? "leader"
+                                                    : (m->health->votes ? voter : "learner"));
+        ctl_rows_set(&rows, i, STATE, "%s", m->health->label);
         if (has_interval(m)) {
             set_rates(&rows, i, m);
         } else {
@@ -362,8 +274,8 @@ static void show_members(FILE *out, const struct top *t)
                     ctl_rows_set(&rows, i, column, "-");
         }
         uint64_t store =
-            m->now ? ctl_state_statistic(m->now, "etcd_mvcc_db_total_size_in_use_in_bytes") : 0;
-        uint64_t memory = m->now ? ctl_state_statistic(m->now, "process_resident_memory_bytes") : 0;
+            m->now ? health_statistic(m->now, "etcd_mvcc_db_total_size_in_use_in_bytes") : 0;
+        uint64_t memory = m->now ? health_statistic(m->now, "process_resident_memory_bytes") : 0;
         ctl_rows_set(&rows, i, STORE, "%s", m->now ? bytes_cell(store).text : "-");
         ctl_rows_set(&rows, i, MEMORY, "%s", m->now ? bytes_cell(memory).text : "-");
     }
@@ -416,7 +328,7 @@ static int compare_slow(const void *a, const void *b)
 
 /* Returns how many to show, slowest first. */
 static size_t find_slowest(const struct top *t,
-                           struct slow calls[QUORUM_MEMBERS_MAX * SLOWEST_SHOWN])
+                           struct slow calls[HEALTH_MEMBERS_MAX * SLOWEST_SHOWN])
 {
     size_t count = 0;
     for (size_t i = 0; i < t->count; i++) {
@@ -437,13 +349,13 @@ static void show_slowest(FILE *out, const struct top *t)
 {
     static const char *const headings[] = { "SLOWEST (5 MIN)", "MEMBER", "TIME", "DURATION",
                                             "RAFT WAIT" };
-    struct slow calls[QUORUM_MEMBERS_MAX * SLOWEST_SHOWN];
+    struct slow calls[HEALTH_MEMBERS_MAX * SLOWEST_SHOWN];
     size_t count = find_slowest(t, calls);
     struct ctl_rows rows = ctl_rows_make(headings, 5, count);
     for (size_t i = 0; i < count; i++) {
         const Holdfastpb__SlowRequest *call = calls[i].call;
         ctl_rows_set(&rows, i, 0, "%s", method_name(call->method));
-        ctl_rows_set(&rows, i, 1, "%s", calls[i].member->name);
+        ctl_rows_set(&rows, i, 1, "%s", calls[i].member->health->name);
         ctl_rows_set(&rows, i, 2, "%s", clock_cell(call->unix_ms, "%H:%M:%S").text);
         ctl_rows_set(&rows, i, 3, "%s", time_cell(call->took_us).text);
         ctl_rows_set(&rows, i, 4, "%s", time_cell(call->waited_ms * 1000).text);
@@ -484,7 +396,7 @@ static void show_sparklines(FILE *out, const struct top *t)
     struct ctl_rows rows = ctl_rows_make(headings, 3, t->count);
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
-        ctl_rows_set(&rows, i, 0, "%s", m->name);
+        ctl_rows_set(&rows, i, 0, "%s", m->health->name);
         sparkline[0] = '\0';
         if (m->now)
             draw_sparkline(sparkline, m->now, calls_at);
@@ -498,9 +410,8 @@ static void show_sparklines(FILE *out, const struct top *t)
 
 void top_show(FILE *out, const struct top *t, bool is_colored)
 {
-    show_health(out, t, is_colored);
-    show_alarms(out, t);
-    show_backup(out, t);
+    show_health(out, t->health, is_colored);
+    show_backup(out, t->health);
     fputc('\n', out);
     show_members(out, t);
     fputc('\n', out);
@@ -516,13 +427,8 @@ void top_show(FILE *out, const struct top *t, bool is_colored)
 static void json_statistics(struct output *o, const struct top_member *m)
 {
     output_uint(o, "store_bytes",
-                ctl_state_statistic(m->now, "etcd_mvcc_db_total_size_in_use_in_bytes"));
-    output_uint(o, "memory_bytes", ctl_state_statistic(m->now, "process_resident_memory_bytes"));
-    output_list(o, "alarms");
-    for (size_t i = 0; i < sizeof alarms / sizeof alarms[0]; i++)
-        if (ctl_state_statistic(m->now, alarms[i].statistic) != 0)
-            output_text(o, NULL, alarms[i].section);
-    output_close(o);
+                health_statistic(m->now, "etcd_mvcc_db_total_size_in_use_in_bytes"));
+    output_uint(o, "memory_bytes", health_statistic(m->now, "process_resident_memory_bytes"));
     if (!has_interval(m))
         return;
     struct rates rates = rates_of(m);
@@ -540,18 +446,20 @@ static void json_members(struct output *o, const struct top *t)
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
         output_object(o, NULL);
-        output_text(o, "name", m->name);
-        output_id(o, "id", m->id);
-        output_bool(o, "votes", m->votes);
-        output_bool(o, "is_up", m->is_up);
-        if (t->leader != 0)
-            output_bool(o, "is_caught_up", m->is_caught_up);
-        if (t->has_state || (t->leader != 0 && m->is_up))
-            output_uint(o, "entries_behind", m->entries_behind);
-        if (t->has_state) {
-            output_text(o, "zone", m->zone);
-            output_bool(o, "is_started", m->is_started);
-            output_bool(o, "is_in_maintenance", m->is_in_maintenance);
+        output_text(o, "name", m->health->name);
+        output_id(o, "id", m->health->id);
+        output_bool(o, "votes", m->health->votes);
+        output_bool(o, "is_up", m->health->is_up);
+        output_text(o, "state", m->health->label);
+        output_text(o, "host", m->health->host);
+        if (t->health->leader) {
+            output_bool(o, "is_caught_up", m->health->is_caught_up);
+            output_uint(o, "entries_behind", m->health->entries_behind);
+        }
+        if (!t->health->is_restricted) {
+            output_text(o, "zone", m->health->zone);
+            output_bool(o, "is_started", m->health->listed->is_started);
+            output_bool(o, "is_in_maintenance", m->health->listed->is_in_maintenance);
         }
         if (m->now)
             json_statistics(o, m);
@@ -563,7 +471,7 @@ static void json_members(struct output *o, const struct top *t)
 static void json_requests(struct output *o, const struct top *t)
 {
     struct method methods[METHODS_MAX];
-    struct slow calls[QUORUM_MEMBERS_MAX * SLOWEST_SHOWN];
+    struct slow calls[HEALTH_MEMBERS_MAX * SLOWEST_SHOWN];
     output_list(o, "methods");
     for (size_t i = 0, count = sum_methods(t, methods); i < count; i++) {
         const struct method *m = &methods[i];
@@ -580,7 +488,7 @@ static void json_requests(struct output *o, const struct top *t)
     for (size_t i = 0, count = find_slowest(t, calls); i < count; i++) {
         output_object(o, NULL);
         output_text(o, "method", calls[i].call->method);
-        output_text(o, "member", calls[i].member->name);
+        output_text(o, "member", calls[i].member->health->name);
         output_time(o, "time", calls[i].call->unix_ms);
         output_uint(o, "duration_us", calls[i].call->took_us);
         output_uint(o, "raft_wait_ms", calls[i].call->waited_ms);
@@ -591,14 +499,30 @@ static void json_requests(struct output *o, const struct top *t)
 
 void top_show_json(struct output *o, const struct top *t)
 {
-    const Holdfastpb__BackupStats *backup = backup_of(t);
-    output_uint(o, "voters", voters_of(t, false));
-    output_uint(o, "healthy_voters", voters_of(t, true));
-    output_uint(o, "quorum", voters_of(t, false) / 2 + 1);
-    output_id(o, "leader", t->leader);
-    output_uint(o, "revision", t->revision);
-    output_uint(o, "term", t->term);
-    output_bool(o, "has_archive", backup != NULL);
+    const struct health *h = t->health;
+    const Holdfastpb__BackupStats *backup = h->backup;
+    output_text(o, "status", health_status_names[h->headline_status]);
+    output_text(o, "headline", h->headline);
+    output_list(o, "alerts");
+    for (const struct health_finding *f = h->findings; f < h->findings + h->finding_count; f++) {
+        if (f->alert[0] == '\0')
+            continue;
+        output_object(o, NULL);
+        output_text(o, "alert", f->alert);
+        output_text(o, "message", f->message);
+        output_close(o);
+    }
+    output_close(o);
+    output_uint(o, "voters", h->voters);
+    output_uint(o, "healthy_voters", h->healthy_voters);
+    output_uint(o, "quorum", h->quorum_size);
+    output_id(o, "leader", h->leader ? h->leader->id : 0);
+    output_int(o, "revision", h->view->revision);
+    output_uint(o, "term", h->view->term);
+    if (backup || h->lacks_archive)
+        output_bool(o, "has_archive", backup != NULL);
+    else
+        output_null(o, "has_archive");
     output_time(o, "latest_restore_point", backup ? backup->restorable_ms : 0);
     output_text(o, "repository_error", backup ? backup->error : NULL);
     json_members(o, t);

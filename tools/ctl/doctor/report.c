@@ -6,24 +6,24 @@
 #include "tools/ctl/cli/show.h"
 #include "tools/ctl/cli/text.h"
 
-void doctor_print_text(FILE *out, const struct doctor_report *report)
+void doctor_print_text(FILE *out, const struct health *report)
 {
-    size_t counts[DOCTOR_STATUSES] = { 0 };
+    size_t counts[HEALTH_STATUSES] = { 0 };
     fprintf(out, "%-8s %-16s %s\n", "STATUS", "CHECK", "FINDING");
-    for (size_t i = 0; i < report->count; i++) {
-        const struct doctor_finding *f = &report->findings[i];
+    for (size_t i = 0; i < report->finding_count; i++) {
+        const struct health_finding *f = &report->findings[i];
         counts[f->status]++;
-        fprintf(out, "%-8s %-16s ", doctor_status_names[f->status], f->check);
+        fprintf(out, "%-8s %-16s ", health_status_names[f->status], f->check);
         text_print_safe(out, slice_of_text(f->message));
         fputc('\n', out);
         /* Consecutive findings with the same fix share it. */
-        bool is_last = i + 1 == report->count || strcmp(f[1].fix, f->fix) != 0;
-        if (f->status != DOCTOR_OK && is_last)
+        bool is_last = i + 1 == report->finding_count || strcmp(f[1].fix, f->fix) != 0;
+        if (f->status != HEALTH_OK && is_last)
             fprintf(out, "%-25s Fix: %s\n", "", f->fix);
     }
-    fprintf(out, "\n%zu failed, %zu unknown, %zu warning%s, %zu ok\n", counts[DOCTOR_FAILED],
-            counts[DOCTOR_UNKNOWN], counts[DOCTOR_WARNING], counts[DOCTOR_WARNING] == 1 ? "" : "s",
-            counts[DOCTOR_OK]);
+    fprintf(out, "\n%zu failed, %zu unknown, %zu warning%s, %zu ok\n", counts[HEALTH_FAILED],
+            counts[HEALTH_UNKNOWN], counts[HEALTH_WARNING], counts[HEALTH_WARNING] == 1 ? "" : "s",
+            counts[HEALTH_OK]);
 }
 
 /* Prints "name":"text" after the separator. */
@@ -33,13 +33,13 @@ static void print_text_field(FILE *out, const char *separator, const char *name,
     text_print_json(out, slice_of_text(text));
 }
 
-static void print_report_fields(FILE *out, const struct doctor_report *report)
+static void print_report_fields(FILE *out, const struct health *report)
 {
-    fprintf(out, "\"status\":\"%s\",\"findings\":[", doctor_status_names[report->status]);
-    for (size_t i = 0; i < report->count; i++) {
-        const struct doctor_finding *f = &report->findings[i];
+    fprintf(out, "\"status\":\"%s\",\"findings\":[", health_status_names[report->status]);
+    for (size_t i = 0; i < report->finding_count; i++) {
+        const struct health_finding *f = &report->findings[i];
         print_text_field(out, i == 0 ? "{" : ",{", "check", f->check);
-        print_text_field(out, ",", "status", doctor_status_names[f->status]);
+        print_text_field(out, ",", "status", health_status_names[f->status]);
         print_text_field(out, ",", "message", f->message);
         print_text_field(out, ",", "fix", f->fix);
         fputc('}', out);
@@ -47,7 +47,7 @@ static void print_report_fields(FILE *out, const struct doctor_report *report)
     fputc(']', out);
 }
 
-void doctor_print_json(FILE *out, const struct doctor_report *report)
+void doctor_print_json(FILE *out, const struct health *report)
 {
     fputc('{', out);
     print_report_fields(out, report);
@@ -93,31 +93,32 @@ static bool is_allowed(const ProtobufCMessageDescriptor *message,
     return false;
 }
 
-static void print_member(FILE *out, const struct top_member *m)
+static void print_member(FILE *out, const struct health_member *m)
 {
     fprintf(out, "{\"id\":%" PRIu64, m->id);
     print_text_field(out, ",", "name", m->name);
     print_text_field(out, ",", "zone", m->zone);
     fprintf(out, ",\"votes\":%s,\"is_up\":%s,\"entries_behind\":%" PRIu64 ",\"statistics\":",
             m->votes ? "true" : "false", m->is_up ? "true" : "false", m->entries_behind);
-    if (m->now)
-        ctl_json_filtered(out, &m->now->base, is_allowed);
+    if (m->report)
+        ctl_json_filtered(out, &m->report->base, is_allowed);
     else
         fputs("null", out);
     fputc('}', out);
 }
 
-void doctor_print_bundle(FILE *out, const struct doctor_report *report, const struct top *cluster)
+void doctor_print_bundle(FILE *out, const struct health *report)
 {
     print_text_field(out, "{", "holdfastctl", HOLDFAST_VERSION);
     fputc(',', out);
     print_report_fields(out, report);
     fprintf(out,
             ",\"leader\":%" PRIu64 ",\"term\":%" PRIu64 ",\"revision\":%" PRIu64 ",\"members\":[",
-            cluster->leader, cluster->term, cluster->revision);
-    for (size_t i = 0; i < cluster->count; i++) {
+            report->leader ? report->leader->id : 0, report->view->term,
+            (uint64_t)report->view->revision);
+    for (size_t i = 0; i < report->count; i++) {
         fputs(i == 0 ? "\n" : ",\n", out);
-        print_member(out, &cluster->members[i]);
+        print_member(out, &report->members[i]);
     }
     fputs("]}\n", out);
 }

@@ -1,0 +1,65 @@
+/* internal.h: the steps of health_assess, in their order, and what they share. See health.h. */
+#ifndef SERVER_HEALTH_INTERNAL_H
+#define SERVER_HEALTH_INTERNAL_H
+
+#include "base/buffer.h"
+#include "server/health/health.h"
+
+enum { HEALTH_CAUGHT_UP_ENTRIES = 4096 }; /* as for the leader: NODE_BATCH_ENTRIES_MAX */
+
+struct check {
+    const struct health_input *input;
+    struct health *health;
+    const Holdfastpb__MemberStatsResponse *anchor; /* identifies the cluster; NULL: no response */
+    /* Measured by a single member, so that they are comparable. NULL: unknown. */
+    const Holdfastpb__ClockOffset *clocks[HEALTH_MEMBERS_MAX];
+    const char *name;
+    size_t first; /* the position of this check's first finding */
+};
+
+void health_read_reports(struct check *c);
+void health_judge_members(const struct check *c);
+void health_judge_losses(struct health *h);
+void health_run_checks(struct check *c);
+
+void health_check_quorum(const struct check *c);
+void health_check_failure_domains(const struct check *c);
+void health_check_standbys(const struct check *c);
+
+/* HEALTH_OK is recorded only if the check has found nothing else, so every check ends with it. */
+void health_note(const struct check *c, enum health_status status, const char *fix,
+                 const char *format, ...) PRINTF_FORMAT(4, 5);
+extern const char HEALTH_FIX_QUORUM_FIRST[];
+
+/* Whether the response has a view, and comes from a member rather than a standby or fork. */
+bool health_is_member(const Holdfastpb__MemberStatsResponse *response);
+bool health_is_same_cluster(const Holdfastpb__MemberStatsResponse *a,
+                            const Holdfastpb__MemberStatsResponse *b);
+
+/* The leader that a node follows, which may be itself. All zeros without a report. */
+struct health_following {
+    uint64_t leader;
+    uint64_t term;
+};
+struct health_following health_following(const Holdfastpb__MemberStatsResponse *report);
+
+uint32_t health_set_of(const struct health *h, const uint64_t *ids, size_t count);
+uint32_t health_in_state(const struct health *h, enum health_state state);
+size_t health_voters_in(const struct health *h, uint32_t set);
+void health_add_names(struct buffer *text, const struct health *h, uint32_t set);
+/* Returns the members with which a leader has won the witness's vote, if it has. */
+uint32_t health_half_of(const struct health *h, const struct health_member *leader);
+/* Whether the witness would vote for this member. */
+bool health_wins_witness(const struct health_member *m);
+
+static inline bool health_is_set(const struct health_member *m, const char *statistic)
+{
+    return health_statistic(m->report, statistic) != 0;
+}
+
+static inline const Holdfastpb__NodeView *health_view_of(const struct health_member *m)
+{
+    return m->report ? m->report->view : NULL;
+}
+
+#endif

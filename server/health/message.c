@@ -1,0 +1,58 @@
+#include "server/health/message.h"
+
+/* Storage for all verdicts of a message, whose lists are consecutive parts of `pointers`. */
+struct verdicts {
+    Holdfastpb__Verdict *items;
+    Holdfastpb__Verdict **pointers;
+    size_t count;
+};
+
+static Holdfastpb__Verdict *verdict_add(struct verdicts *all, const char *subject,
+                                        enum health_status status, const char *text)
+{
+    Holdfastpb__Verdict *v = &all->items[all->count];
+    all->pointers[all->count++] = v;
+    holdfastpb__verdict__init(v);
+    v->subject = (char *)(uintptr_t)subject; /* packing only reads them */
+    v->status = (char *)(uintptr_t)health_status_names[status];
+    v->text = (char *)(uintptr_t)text;
+    return v;
+}
+
+Holdfastpb__Assessment *health_message(const struct health *h, struct arena *a)
+{
+    size_t count = 2 + h->count + h->standby_count + h->finding_count;
+    struct verdicts all = { .items = arena_alloc(a, count * sizeof *all.items),
+                            .pointers = arena_alloc(a, count * sizeof *all.pointers) };
+    Holdfastpb__Assessment *to = arena_alloc(a, sizeof *to);
+    if (!to || !all.items || !all.pointers)
+        return NULL;
+    holdfastpb__assessment__init(to);
+    to->view = (Holdfastpb__NodeView *)(uintptr_t)h->view;
+    to->leader = h->leader ? h->leader->id : 0;
+    to->headline = verdict_add(&all, h->headline, h->headline_status, h->summary);
+    if (h->has_witness)
+        to->witness = verdict_add(&all, "Witness", h->witness_status, h->witness_text);
+    to->members = all.pointers + all.count;
+    to->n_members = h->count;
+    for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
+        Holdfastpb__Verdict *v = verdict_add(&all, m->name, m->status, m->label);
+        v->id = m->id;
+        v->has_report = m->report != NULL;
+    }
+    to->standbys = all.pointers + all.count;
+    to->n_standbys = h->standby_count;
+    for (const struct health_standby *s = h->standbys; s < h->standbys + h->standby_count; s++)
+        verdict_add(&all, s->address, s->status, s->text);
+    to->alerts = all.pointers + all.count;
+    for (enum health_status status = HEALTH_FAILED; status > HEALTH_OK; status--) {
+        for (const struct health_finding *f = h->findings; f < h->findings + h->finding_count;
+             f++) {
+            if (f->status != status || f->alert[0] == '\0')
+                continue;
+            verdict_add(&all, f->alert, status, f->message)->fix = (char *)(uintptr_t)f->fix;
+            to->n_alerts++;
+        }
+    }
+    return to;
+}
