@@ -75,6 +75,16 @@ static bool has_reported(const struct health_input *in, const char *peer_url)
     return false;
 }
 
+/* A standby that missed its group's promotion may poll the new cluster before it joins. */
+static bool has_joined(const struct health *h, const char *peer_url)
+{
+    for (const struct health_member *m = h->members; m < h->members + h->count; m++)
+        for (size_t i = 0; i < m->listed->n_peer_urls; i++)
+            if (strcmp(m->listed->peer_urls[i], peer_url) == 0)
+                return true;
+    return false;
+}
+
 /* A standby that has moved to another member is still known to the previous one, so the latest
  * contact counts. */
 static void check_recalled(const struct check *c, const struct health_member *sender,
@@ -128,7 +138,8 @@ void health_check_standbys(const struct check *c)
     }
     for (const struct health_member *m = h->members; m < h->members + h->count; m++)
         for (size_t i = 0; m->report && i < m->report->n_standbys; i++)
-            if (!has_reported(in, m->report->standbys[i]->peer_url))
+            if (!has_reported(in, m->report->standbys[i]->peer_url) &&
+                !has_joined(h, m->report->standbys[i]->peer_url))
                 check_recalled(c, m, m->report->standbys[i]);
     if (h->is_restricted && h->backup)
         health_note(c, HEALTH_UNKNOWN, "Run doctor as a user with the root role.",

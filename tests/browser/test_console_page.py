@@ -483,7 +483,7 @@ def test_backups_view_lists_base_backups_and_restore_points_for_root(tmp_path, p
         enable_auth(node)
         sign_in(page, console(node, "backups"), "ann")
         contains(page, "main", "named restore points require the root role")
-        assert not any("member/stats" in error for error in page.errors())
+        assert not any("403" in error for error in page.errors())
         page.click("#user")
         sign_in(page, console(node, "backups"), "root")
         page.shows("#points tbody th", "before-upgrade")

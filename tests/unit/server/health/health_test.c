@@ -524,6 +524,10 @@ Test(health, the_latest_contact_with_a_standby_counts)
     sources[1] = (struct health_source){ HEALTH_STANDBY_ENDPOINT,
                                          slice_of_text("https://ann:secret@s2:2379"), NULL, true };
     expect("standbys", HEALTH_WARNING, "standby s2:2379 did not respond");
+    responses[2].listed.peer_urls = &seen[0].peer_url;
+    responses[2].listed.n_peer_urls = 1;
+    assess();
+    cr_assert_eq(report.standby_count, 1, "s1 has become a member");
 }
 
 Test(health, overload_is_recent)
