@@ -31,7 +31,8 @@ struct node_options node_settings_of(const struct daemon_options *d)
         .has_default_peer_url =
             strcmp(o->initial_advertise_peer_urls, OPTIONS_PEER_URL_DEFAULT) == 0,
         .peer_addr_count = o->listen_peer_urls.count,
-        .is_new_cluster = strcmp(o->initial_cluster_state, "new") == 0 && !options_discovers(o),
+        .is_new_cluster =
+            strcmp(o->initial_cluster_state, "existing") != 0 && !options_discovers(o),
         .heartbeat_ms = (uint32_t)o->heartbeat_interval_ms,
         .election_timeout_ms = (uint32_t)o->election_timeout_ms,
         .pre_vote = o->pre_vote,

@@ -420,7 +420,7 @@ static bool read_recovery(struct options *o, struct error *error)
 static bool check(struct options *o, struct error *error)
 {
     enum { OPEN_CALLS_MIN = 1024 }; /* with fewer, the reserve for unary calls leaves few streams */
-    static const char *const states[] = { "new", "existing", NULL };
+    static const char *const states[] = { "new", "existing", "primary", NULL };
     static const char *const tls_versions[] = { "", "TLS1.2", "TLS1.3", NULL };
     static const char *const engines[] = { "auto", "io_uring", "epoll", NULL };
     static const char *const consoles[] = { "auto", "on", "off", NULL };
@@ -432,7 +432,7 @@ static bool check(struct options *o, struct error *error)
     if (o->max_open_calls > 0 && o->max_open_calls < OPEN_CALLS_MIN)
         return error_set(error, "--max-open-calls must be 0 or at least %d", OPEN_CALLS_MIN);
     if (!is_one_of(o->initial_cluster_state, states))
-        return error_set(error, "--initial-cluster-state must be new or existing");
+        return error_set(error, "--initial-cluster-state must be new, existing or primary");
     if (!is_one_of(o->tls_min_version, tls_versions) ||
         !is_one_of(o->tls_max_version, tls_versions))
         return error_set(error, "--tls-min-version and --tls-max-version must be TLS1.2 or TLS1.3");
@@ -545,6 +545,14 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
            read_log_level(o, error) && read_standby(o, error) && read_recovery(o, error) &&
            read_audit(o, error) && options_read_space(o, error) &&
            options_read_root_password(o, error);
+}
+
+bool options_load(struct options *o, const char *path, struct error *error)
+{
+    *o = (struct options){ 0 };
+    arena_init(&o->texts, OPTIONS_VALUE_BYTES_MAX);
+    return set_defaults(o, error) && options_read_file(o, path, error) &&
+           set_derived_defaults(o, error);
 }
 
 void options_done(struct options *o)

@@ -80,7 +80,7 @@ struct options {
     const char *host_whitelist;
     const char *initial_advertise_peer_urls; /* as given: a list */
     const char *initial_cluster;
-    const char *initial_cluster_state; /* "new" or "existing" */
+    const char *initial_cluster_state; /* "new", "existing" or "primary" */
     const char *initial_cluster_token;
     const char *discovery_srv; /* a domain; "": none */
     const char *discovery_srv_name;
@@ -179,6 +179,10 @@ struct options {
 
 bool options_parse(struct options *o, int argc, char *const *argv, char *const *environment,
                    struct error *error) MUST_USE;
+
+/* Reads a configuration file for a tool, without checking the settings against each other or this
+ * machine. Needs options_done even after a failure. */
+bool options_load(struct options *o, const char *path, struct error *error) MUST_USE;
 void options_done(struct options *o);
 
 /* Whether the initial cluster comes from DNS or a discovery service. */

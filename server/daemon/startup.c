@@ -138,8 +138,9 @@ static bool standby_step(struct startup *s, const void *bootstrap, bool *ret_can
                          struct error *error)
 {
     struct lineage_pos copy_pos;
-    (void)s;
-    return initial_copy_standby(bootstrap, &copy_pos, ret_can_retry, error);
+    s->is_first_region = strcmp(s->flags->initial_cluster_state, "primary") == 0 &&
+                         initial_copy_has_no_source(bootstrap);
+    return s->is_first_region || initial_copy_standby(bootstrap, &copy_pos, ret_can_retry, error);
 }
 
 static bool standby_prepare(struct startup *s, const struct initial_copy_options *bootstrap,
@@ -171,6 +172,8 @@ static enum exit_code bootstrap_copy(struct startup *s, struct error *error)
     if (!backup_keys_load(&keys, flags, &cause) ||
         !(is_fork ? fork_prepare : standby_prepare)(s, &bootstrap, &cause))
         return FAIL(error, EXIT_CODE_USAGE, "--standby-of: %.480s", cause.message);
+    if (s->is_first_region)
+        return EXIT_CODE_OK;
     int err = lifecycle_run(s->io, flags->member_dir,
                             &(struct lifecycle_event){ .kind = EVENT_COPIED }, s->record);
     return err == 0 ? EXIT_CODE_OK : node_directory_error(flags->member_dir, err, error);

@@ -22,6 +22,8 @@ struct startup {
     struct io *io;
     struct node_record *record;       /* receives the record of the prepared directory */
     struct operator_keys *encryption; /* receives the keys of --encryption-key */
+    /* It has --standby-of, but nothing to follow yet, and starts like any other blank member. */
+    bool is_first_region;
 };
 
 /* After EXIT_CODE_OK, the daemon may be opened. */

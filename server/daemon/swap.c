@@ -169,8 +169,9 @@ static bool wal_dir_has_log(const char *wal_dir)
 static enum exit_code stray_log_check(const struct options *flags, struct error *error)
 {
     bool is_alone = strchr(flags->initial_cluster, '=') == strrchr(flags->initial_cluster, '=') &&
-                    strcmp(flags->initial_cluster_state, "new") == 0 && flags->join.count == 0 &&
-                    flags->spare.count == 0 && flags->standby_of[0] == '\0';
+                    strcmp(flags->initial_cluster_state, "existing") != 0 &&
+                    flags->join.count == 0 && flags->spare.count == 0 &&
+                    flags->standby_of[0] == '\0';
     if (!is_alone || access(flags->member_dir, F_OK) == 0 || !wal_dir_has_log(flags->wal_dir))
         return EXIT_CODE_OK;
     return FAIL(error, EXIT_CODE_FOREIGN_DATA,

@@ -91,7 +91,8 @@ static bool cluster_choose(struct catalog *c, struct timeline_list *list, const 
             list->items[kept++] = list->items[i];
     }
     list->count = kept;
-    if (clusters == 0)
+    c->is_empty = clusters == 0;
+    if (c->is_empty)
         return error_set(c->error, "the repository contains no archive");
     if (kept == 0)
         return error_set(c->error, "the repository has no cluster %.64s; it has%s", cluster, names);

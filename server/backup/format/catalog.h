@@ -37,6 +37,7 @@ struct catalog {
     struct timeline_record timeline;
     struct catalog_window window;
     bool is_chosen;                     /* the caller named the timeline */
+    bool is_empty;                      /* the repository has no cluster */
     bool is_ambiguous;                  /* there are several clusters, and the caller named none */
     struct timeline_id newer;           /* a newer timeline without a base backup; name "": none */
     struct timeline_record first_newer; /* the earliest such timeline */

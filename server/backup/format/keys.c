@@ -94,6 +94,8 @@ static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, s
 bool keys_read(struct backup_keys *keys, const char *path, struct error *error)
 {
     struct stat st;
+    if (strcmp(path, "-") == 0)
+        return lines_read(keys, stdin, "standard input", error);
     FILE *file = fopen(path, "re");
     if (file == NULL || fstat(fileno(file), &st) != 0) {
         error_set(error, "cannot read the keys in %.300s: %s", path, strerror(errno));

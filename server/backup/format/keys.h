@@ -37,7 +37,8 @@ static inline bool keys_can_verify(const struct backup_keys *keys)
     return keys != NULL && keys->signer_count > 0;
 }
 
-/* Adds the keys in a file. A file with secret keys must not be world-readable. */
+/* Adds the keys in a file, or for "-" in standard input. A file with secret keys must not be
+ * world-readable. */
 bool keys_read(struct backup_keys *keys, const char *path, struct error *error) MUST_USE;
 
 /* Adds the key on a line, if any. Returns false if it is invalid or there are too many keys. */

@@ -123,6 +123,15 @@ static bool base_check(struct copy *s, struct lineage_pos *ret_base)
                      s->catalog.timeline.id.name);
 }
 
+bool initial_copy_has_no_source(const struct initial_copy_options *options)
+{
+    struct error ignored;
+    struct copy s = { .options = options, .error = &ignored };
+    bool is_empty = repository_begin(&s) && !catalog_begin(&s) && s.catalog.is_empty;
+    copy_done(&s);
+    return is_empty;
+}
+
 bool initial_copy_standby(const struct initial_copy_options *options, struct lineage_pos *ret_made,
                           bool *ret_can_retry, struct error *error)
 {

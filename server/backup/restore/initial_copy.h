@@ -35,4 +35,7 @@ bool initial_copy_standby(const struct initial_copy_options *options, struct lin
 bool initial_copy_fork(const struct initial_copy_options *options, const char *target,
                        uint64_t now_ms, bool *ret_can_retry, struct error *error) MUST_USE;
 
+/* Whether the repository responds, and has no cluster at all. */
+bool initial_copy_has_no_source(const struct initial_copy_options *options);
+
 #endif
