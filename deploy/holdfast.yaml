@@ -4,7 +4,8 @@
 # The documents referred to below are in /usr/share/doc/holdfast, or in share/doc/holdfast under
 # your installation prefix. For troubleshooting, see runbook.md.
 #
-# Edit the settings marked [cluster] on every machine. The service refuses to start until you have,
+# `holdfastctl init` writes a complete replacement for this file; see how-to/set-up-a-cluster.md. Otherwise,
+# edit the settings marked [cluster] on every machine. The service refuses to start until you have,
 # because its first start permanently determines the cluster that the data directory belongs to. For
 # a single member that only this machine can reach, just delete the setting initial-cluster.
 
@@ -57,7 +58,7 @@ quota-backend-bytes: 80%
 #backup-repository: s3://bucket/prefix
 
 # Encrypts and signs the archive. Create the file with `holdfastctl backup init`; see backup.md.
-#backup-keys: /etc/holdfast/members.keys
+#backup-keys: /etc/holdfast/backup.keys
 
 # An extra listener for health and metrics only, for monitoring systems that must not access the keys.
 #listen-metrics-urls: http://10.0.0.1:2381

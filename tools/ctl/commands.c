@@ -26,6 +26,7 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_check_perf_command,
     &ctl_check_datascale_command,
 
+    &ctl_init_command,
     &ctl_member_list_command,
     &ctl_member_add_command,
     &ctl_member_remove_command,
@@ -107,7 +108,7 @@ const struct ctl_task ctl_tasks[] = {
     { "READ AND WRITE KEYS", &ctl_put_command },
     { "USE LEASES AND LOCKS", &ctl_lease_grant_command },
     { "CHECK A CLUSTER", &ctl_top_command },
-    { "MANAGE MEMBERS", &ctl_member_list_command },
+    { "SET UP A CLUSTER AND MANAGE MEMBERS", &ctl_init_command },
     { "MAINTAIN AND UPGRADE", &ctl_maintenance_command },
     { "SECURE A CLUSTER", &ctl_certs_command },
     { "BACK UP", &ctl_backup_init_command },

@@ -122,5 +122,6 @@ const struct ctl_command ctl_completion_command = {
     .summary = "Generates a shell completion script",
     .details = "source <(holdfastctl completion bash)",
     .is_etcd = true,
+    .ignores_context = true,
     .run = completion_run,
 };

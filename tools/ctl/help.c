@@ -146,6 +146,7 @@ const struct ctl_command ctl_version_command = {
     .name = "version",
     .summary = "Prints the version of holdfastctl",
     .is_etcd = true,
+    .ignores_context = true,
     .run = version_run,
 };
 
@@ -153,6 +154,7 @@ const struct ctl_command ctl_options_command = {
     .name = "options",
     .summary = "Prints the global flags",
     .is_etcd = true,
+    .ignores_context = true,
     .run = options_run,
 };
 
@@ -161,5 +163,6 @@ const struct ctl_command ctl_help_command = {
     .arguments = "[command]",
     .summary = "Prints help for holdfastctl or for one command",
     .is_etcd = true,
+    .ignores_context = true,
     .run = ctl_help_run,
 };

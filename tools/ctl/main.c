@@ -4,11 +4,14 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/cli/control.h"
 #include "tools/ctl/cli/discovery.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/password.h"
+#include "tools/ctl/cli/region.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/context.h"
 
 enum { WORD_COUNT_MAX = 1024 };
 
@@ -63,6 +66,13 @@ static bool args_parse(struct ctl *ctl, const struct slice *words, size_t count,
     return true;
 }
 
+static bool server_choose(struct ctl *ctl, struct ctl_error *ret_error)
+{
+    return prefix_into_apply(&ctl->args, ret_error) && ctl_context_apply(ctl, ret_error) &&
+           ctl_control_choose(ctl, ret_error) && ctl_discovery_choose(ctl, ret_error) &&
+           ctl_credentials_parse(ctl, ret_error) && ctl_region_choose(ctl, ret_error);
+}
+
 static enum ctl_exit run(struct ctl *ctl, const struct slice *words, size_t count)
 {
     struct ctl_error error;
@@ -75,9 +85,7 @@ static enum ctl_exit run(struct ctl *ctl, const struct slice *words, size_t coun
     }
     if (ctl->args.command == NULL || ctl_flag_bool(&ctl->args, &ctl_help_flag))
         return ctl_help_run(ctl);
-    if (!format_choose(ctl, &error) || !usage_check(ctl, &error) ||
-        !ctl_control_choose(ctl, &error) || !ctl_discovery_choose(ctl, &error) ||
-        !ctl_credentials_parse(ctl, &error))
+    if (!format_choose(ctl, &error) || !usage_check(ctl, &error) || !server_choose(ctl, &error))
         return ctl_report(ctl, &error);
     ctl->hex = ctl_flag_bool(&ctl->args, &ctl_hex_flag);
     if (ctl_flag_bool(&ctl->args, &ctl_debug_flag))

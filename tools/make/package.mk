@@ -20,7 +20,7 @@ manuals: $(PROGRAMS:%=$(B)/man/%.1) $(B)/completion/bash $(B)/completion/zsh
 	@:
 
 PREFIX     ?= /usr/local
-SYSCONFDIR ?= $(if $(filter /usr,$(PREFIX)),/etc,$(PREFIX)/etc)
+SYSCONFDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),/etc,$(PREFIX)/etc)
 # After a build, sudo may have dropped the variables with which the libraries were found.
 install: $(if $(wildcard $(B)/holdfastd),,check-libraries)
 install: binaries manuals ## install programs, manuals and the service: PREFIX= SYSCONFDIR= DESTDIR=

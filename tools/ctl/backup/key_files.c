@@ -10,6 +10,7 @@
 #include "base/file_system.h"
 #include "tools/ctl/backup/source.h"
 
+const struct flag key_files_members_flag = FLAG("keys", FLAG_TEXT, "", "key file for members");
 const struct flag key_files_recipient_flag =
     FLAG("recipient", FLAG_TEXT, "", "encrypt to these age public keys (comma-separated)");
 const struct flag key_files_standby_flag =

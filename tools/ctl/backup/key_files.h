@@ -11,7 +11,7 @@
 #include "server/backup/format/keys.h"
 #include "tools/ctl/cli/run.h"
 
-extern const struct flag key_files_recipient_flag, key_files_standby_flag;
+extern const struct flag key_files_members_flag, key_files_recipient_flag, key_files_standby_flag;
 
 /* Adds the comma-separated public keys in a flag to the recipients. */
 bool key_files_parse_recipients(const struct ctl *ctl, const struct flag *flag,

@@ -10,11 +10,12 @@
 #include "tools/client/methods.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"
+#include "tools/ctl/kubernetes/undelete.h"
 
 const struct flag restore_prefix_flag =
-    FLAG("prefix", FLAG_TEXT, "", "restore only the keys with this prefix (requires --into)");
+    FLAG("prefix", FLAG_TEXT, "", "restore the keys with this prefix into the running cluster");
 const struct flag restore_into_flag =
-    FLAG("into", FLAG_TEXT, "", "endpoints of the running cluster to restore the keys into");
+    FLAG("into", FLAG_LIST, "", "endpoints of that cluster, in place of --endpoints");
 const struct flag restore_dry_run_flag =
     FLAG("dry-run", FLAG_BOOL, "false", "print what would change, without changing anything");
 const struct flag restore_overwrite_flag =
@@ -403,18 +404,26 @@ static void summary_print(const struct prefix *p)
                 p->tally.conflicts);
 }
 
+bool prefix_into_apply(struct ctl_args *args, struct ctl_error *ret_error)
+{
+    if (!ctl_flag_is_given(args, &restore_into_flag))
+        return true;
+    if (ctl_flag_is_given(args, &ctl_socket_flag))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--socket already names the cluster: omit --into");
+    ctl_flag_copy(args, &ctl_endpoints_flag, &restore_into_flag);
+    return ctl_endpoints_set(args, ctl_flag_slice(args, &restore_into_flag), ret_error);
+}
+
+bool prefix_is_requested(const struct ctl *ctl)
+{
+    return ctl_flag_is_given(&ctl->args, &restore_prefix_flag) || undelete_is_requested(ctl);
+}
+
 bool prefix_connect(struct ctl *ctl, struct client **ret_client, struct ctl_error *ret_error)
 {
-    struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
-    size_t count = 0;
-    const char *at = ctl_flag_text(&ctl->args, &restore_into_flag);
-    while (*at != '\0' && count < CTL_ENDPOINT_COUNT_MAX) {
-        size_t size = strcspn(at, ",");
-        if (size > 0)
-            endpoints[count++] = slice_of(at, size);
-        at += size + (at[size] == ',');
-    }
-    return ctl_client_open(ctl, endpoints, count, ret_client, ret_error);
+    return ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, ret_client,
+                           ret_error);
 }
 
 /* An empty prefix means a mistyped one, or a recovery target after the deletion. */
@@ -495,7 +504,7 @@ static bool archive_await(struct source *s, int64_t revision, struct ctl_error *
 
 bool prefix_await_archive(struct source *s, struct ctl_error *ret_error)
 {
-    if (ctl_flag_text(&s->ctl->args, &restore_into_flag)[0] == '\0' || s->catalog.is_chosen)
+    if (!prefix_is_requested(s->ctl) || s->catalog.is_chosen)
         return true;
     struct client *client = NULL;
     struct prefix_cluster live;

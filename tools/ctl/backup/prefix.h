@@ -15,7 +15,13 @@
 extern const struct flag restore_prefix_flag, restore_into_flag, restore_dry_run_flag,
     restore_overwrite_flag, restore_with_leased_flag;
 
-/* With --into, waits until the archive has everything that the cluster there has now, and opens the
+/* Turns --into into --endpoints, before a context is chosen. */
+bool prefix_into_apply(struct ctl_args *args, struct ctl_error *ret_error) MUST_USE;
+
+/* Whether the flags select keys to restore into a running cluster. */
+bool prefix_is_requested(const struct ctl *ctl);
+
+/* If so, waits until the archive has everything that the cluster has now, and opens the
  * catalog again. Does nothing for another cluster's archive, or with --timeline. */
 bool prefix_await_archive(struct source *s, struct ctl_error *ret_error) MUST_USE;
 
@@ -30,7 +36,7 @@ enum {
     PREFIX_BATCH_BYTES = 512 << 10,
 };
 
-/* Opens a client for --into, which the caller closes. */
+/* Opens a client for that cluster, which the caller closes. */
 bool prefix_connect(struct ctl *ctl, struct client **ret_client, struct ctl_error *ret_error)
     MUST_USE;
 

@@ -141,7 +141,7 @@ static bool directory_restore(struct source *s, const struct plan *plan,
         source_fence_warn(s);
     result_print(s, data_dir, &result);
     succession_print(s, result.cluster_id);
-    return true;
+    return new_member_start(ctl, ret_error);
 }
 
 /* ---- the command ---- */
@@ -149,15 +149,15 @@ static bool directory_restore(struct source *s, const struct plan *plan,
 static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     bool has_dir = ctl_flag_text(&ctl->args, &new_member_data_dir_flag)[0] != '\0';
-    bool has_into = ctl_flag_text(&ctl->args, &restore_into_flag)[0] != '\0';
-    if (has_dir == has_into && (has_dir || !undelete_is_requested(ctl)))
+    bool is_live = prefix_is_requested(ctl);
+    if (!is_live && ctl_flag_is_given(&ctl->args, &restore_into_flag))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--into needs --prefix");
+    if (has_dir == is_live)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "restore needs either --data-dir, to create a new cluster, or --prefix and "
-                        "--into, to restore keys into a running one");
+                        "restore needs either --prefix, to restore keys into a running cluster, or "
+                        "else --data-dir or a member's machine, to create a new one");
     if (undelete_is_requested(ctl))
         return undelete_flags_check(ctl, ret_error);
-    if (has_into != ctl_flag_is_given(&ctl->args, &restore_prefix_flag))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--prefix and --into must be used together");
     struct slice key = ctl_flag_slice(&ctl->args, &target_before_delete_of_flag);
     if (key.size > 0 && !slice_has_prefix(key, ctl_flag_slice(&ctl->args, &restore_prefix_flag)))
         return ctl_fail(
@@ -169,17 +169,16 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
     return true;
 }
 
-/* With --into no member is created, so --name can only refer to a restore point. */
+/* With --prefix no member is created, so --name can only refer to a restore point. */
 static bool name_as_restore_point(struct ctl *ctl, struct ctl_error *ret_error)
 {
     struct ctl_args *args = &ctl->args;
-    if (!ctl_flag_is_given(args, &new_member_name_flag) ||
-        ctl_flag_slice(args, &restore_into_flag).size == 0)
+    if (!ctl_flag_is_given(args, &new_member_name_flag) || !prefix_is_requested(ctl))
         return true;
     if (target_is_given(ctl))
         return ctl_fail(
             ret_error, CTL_EXIT_BAD_ARGS,
-            "with --into, --name refers to a restore point: specify only one recovery target");
+            "with --prefix, --name refers to a restore point: specify only one recovery target");
     ctl_flag_copy(args, &target_mark_flag, &new_member_name_flag);
     return true;
 }
@@ -207,6 +206,7 @@ static bool data_dir_check(struct source *s, struct ctl_error *ret_error)
     if (data_dir[0] == '\0' || ctl_flag_bool(&s->ctl->args, &restore_dry_run_flag))
         return true;
     return new_member_path(data_dir, member_dir, ret_error) &&
+           new_member_stop(s->ctl, s->loop, member_dir, ret_error) &&
            (directory_vacate(loop_io(s->loop), member_dir, &s->error) ||
             ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message));
 }
@@ -217,13 +217,13 @@ static bool restore_point_check(const struct ctl *ctl,
                                 const struct recovery_target *recovery_target,
                                 struct ctl_error *ret_error)
 {
-    bool is_live = ctl_flag_text(&ctl->args, &restore_into_flag)[0] != '\0' ||
-                   ctl_flag_text(&ctl->args, &backup_services_flag)[0] != '\0';
+    bool is_live =
+        prefix_is_requested(ctl) || ctl_flag_text(&ctl->args, &backup_services_flag)[0] != '\0';
     if (!recovery_target->is_unsigned || !is_live ||
         ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
         return true;
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "--into and --services need a signed restore point: if you mean revision "
+                    "--prefix and --services need a signed restore point: if you mean revision "
                     "%" PRId64 ", pass that to --revision, and restore other services separately",
                     recovery_target->revision);
 }
@@ -241,9 +241,8 @@ static bool restore(struct source *s, struct ctl_error *ret_error)
     output_text(s->ctl->result, "timeline", s->catalog.timeline.id.name);
     if (is_undelete)
         return undelete_run(s, &plan, ret_error);
-    return ctl_flag_text(&s->ctl->args, &restore_into_flag)[0] != '\0'
-               ? prefix_restore(s, &plan, ret_error)
-               : directory_restore(s, &plan, ret_error);
+    return prefix_is_requested(s->ctl) ? prefix_restore(s, &plan, ret_error)
+                                       : directory_restore(s, &plan, ret_error);
 }
 
 /* Reads --services. The other services' backups are identified by the name of a restore point. */
@@ -261,7 +260,8 @@ static enum ctl_exit run_restore(struct ctl *ctl)
     struct ctl_error error;
     struct source s = { 0 };
     output_bool(ctl->result, "is_dry_run", ctl_flag_bool(&ctl->args, &restore_dry_run_flag));
-    bool ok = flags_check(ctl, &error) && name_as_restore_point(ctl, &error) &&
+    bool ok = new_member_configure(ctl, !prefix_is_requested(ctl), &error) &&
+              flags_check(ctl, &error) && name_as_restore_point(ctl, &error) &&
               services_find(ctl, &services, &error) && source_open(&s, ctl, &error) &&
               name_check(&s, &error) && data_dir_check(&s, &error) && restore(&s, &error);
     source_close(&s);
@@ -273,30 +273,25 @@ static enum ctl_exit run_restore(struct ctl *ctl)
 
 const struct ctl_command ctl_restore_command = {
     .name = "restore",
-    .arguments = "--repository <URL> (--data-dir <directory> | --prefix <prefix> --into "
-                 "<endpoints>)",
+    .arguments = "[--unit <service> | --data-dir <directory> | --prefix <prefix>]",
     .summary = "Performs point-in-time recovery of a cluster or a key prefix",
     .details =
         "Restores to the end of the archive, or to the recovery target given by --time,\n"
         "--revision, --mark or --before-delete-of.\n\n"
-        "To create a new cluster, run it once per member with the same recovery target and\n"
-        "the same --initial-cluster, then start the members with the same flags:\n"
-        "    holdfastctl restore --repository file:///srv/backup --data-dir /var/lib/n1 \\\n       "
-        " --name n1 --initial-cluster n1=http://10.0.0.1:2380 \\\n        "
-        "--initial-advertise-peer-urls http://10.0.0.1:2380\n\n"
-        "To restore the missing keys under a prefix into a running cluster:\n"
-        "    holdfastctl restore --repository file:///srv/backup --time \"10m ago\" \\\n        "
-        "--prefix app/ --into 10.0.0.1:2379 --dry-run\n\n"
+        "To restore the cluster, run this on each member's machine, with the same target.\n"
+        "Without a configuration there, pass --data-dir and holdfastd's --initial flags.\n"
+        "    sudo holdfastctl restore --unit holdfast --keys - <recovery.key\n\n"
+        "To restore the missing keys under a prefix into the running cluster:\n"
+        "    holdfastctl restore --time \"10m ago\" --prefix app/ --dry-run\n\n"
         "To restore a Kubernetes namespace as it was before its deletion began:\n"
-        "    holdfastctl restore --repository file:///srv/backup --kubernetes-namespace shop \\\n"
-        "        --into 10.0.0.1:2379 --dry-run\n\n"
+        "    holdfastctl restore --kubernetes-namespace shop --dry-run\n\n"
         "With --services, it then restores other services to the same restore point (--mark).",
     .is_action = true,
     .run = run_restore,
     .flags = CTL_COMMAND_FLAGS(
         SOURCE_FLAGS, TARGET_FLAGS, &new_member_data_dir_flag, &new_member_name_flag,
         &new_member_cluster_flag, &new_member_token_flag, &new_member_peer_urls_flag,
-        &new_member_bump_flag, &new_member_encryption_key_flag, &restore_prefix_flag,
-        &restore_into_flag, &restore_dry_run_flag, &restore_overwrite_flag,
+        &new_member_unit_flag, &new_member_bump_flag, &new_member_encryption_key_flag,
+        &restore_prefix_flag, &restore_into_flag, &restore_dry_run_flag, &restore_overwrite_flag,
         &restore_with_leased_flag, UNDELETE_FLAGS, &backup_services_flag),
 };

@@ -142,7 +142,7 @@ static bool recipients_check(const struct rotation *r, struct ctl_error *ret_err
 static bool rotation_read(struct rotation *r, struct ctl_error *ret_error)
 {
     const struct ctl *ctl = r->ctl;
-    r->members_path = ctl_flag_text(&ctl->args, &source_keys_flag);
+    r->members_path = ctl_flag_text(&ctl->args, &key_files_members_flag);
     r->standby_path = ctl_flag_text(&ctl->args, &key_files_standby_flag);
     r->recovery_path = ctl_flag_text(&ctl->args, &recovery_key_flag);
     return key_files_parse_recipients(ctl, &key_files_recipient_flag, &r->given, ret_error) &&
@@ -343,6 +343,6 @@ const struct ctl_command ctl_backup_rotate_keys_command = {
     .is_action = true,
     .run = backup_rotate_keys_run,
     .flags =
-        CTL_COMMAND_FLAGS(&source_keys_flag, &key_files_standby_flag, &recovery_key_flag,
+        CTL_COMMAND_FLAGS(&key_files_members_flag, &key_files_standby_flag, &recovery_key_flag,
                           &key_files_recipient_flag, &retire_flag, &finish_flag, &no_standbys_flag),
 };

@@ -19,7 +19,8 @@ const struct flag source_cluster_flag =
     FLAG("cluster", FLAG_TEXT, "", "cluster ID, if the repository holds several clusters");
 const struct flag source_timeline_flag =
     FLAG("timeline", FLAG_TEXT, "", "timeline to read instead of the current one");
-const struct flag source_keys_flag = FLAG("keys", FLAG_TEXT, "", "backup key file");
+const struct flag source_keys_flag =
+    FLAG("keys", FLAG_TEXT, "", "backup key file, or - for standard input");
 const struct flag source_allow_unverified_flag =
     FLAG("allow-unverified", FLAG_BOOL, "false",
          "read the backup without verifying signatures; forgery goes undetected");
@@ -44,9 +45,9 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
     ctl_progress_init(&s->progress);
     const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
     if (url[0] == '\0')
-        return ctl_fail(
-            ret_error, CTL_EXIT_BAD_ARGS,
-            "--repository is required: use the URL from holdfastd's --backup-repository");
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--repository is required: use --context, or the URL from holdfastd's "
+                        "--backup-repository");
     if (!loop_create(s, ret_error))
         return false;
     const char *keys = ctl_flag_text(&ctl->args, &source_keys_flag);

@@ -81,6 +81,13 @@ struct flag_value *ctl_flag_override(struct ctl_args *args, const struct flag *f
     return &setting_put(args, setting_get(args, flag))->value;
 }
 
+void ctl_flag_default(struct ctl_args *args, const struct flag *flag, const char *text)
+{
+    ASSERT(flag->type == FLAG_TEXT || flag->type == FLAG_LIST);
+    if (!ctl_flag_is_given(args, flag))
+        ctl_flag_override(args, flag)->text = slice_of_text(text);
+}
+
 void ctl_flag_copy(struct ctl_args *args, const struct flag *to, const struct flag *from)
 {
     struct ctl_setting setting = setting_get(args, from);
@@ -98,11 +105,8 @@ static bool value_reject(const struct flag *flag, const char *text, struct ctl_e
                       flag->letter != 0 ? letter : "", flag->name);
 }
 
-/* --endpoints may be repeated. Its first occurrence replaces the default. */
 static bool endpoints_add(struct ctl_args *args, struct slice list, struct ctl_error *ret_error)
 {
-    if (!ctl_flag_is_given(args, &ctl_endpoints_flag))
-        args->endpoint_count = 0;
     for (struct slice item; flag_list_next(&list, &item);) {
         while (item.size > 0 && isspace(item.data[0]))
             item = slice_of(item.data + 1, item.size - 1);
@@ -115,6 +119,13 @@ static bool endpoints_add(struct ctl_args *args, struct slice list, struct ctl_e
         args->endpoints[args->endpoint_count++] = item;
     }
     return true;
+}
+
+bool ctl_endpoints_set(struct ctl_args *args, struct slice list, struct ctl_error *ret_error)
+{
+    ctl_flag_override(args, &ctl_endpoints_flag)->text = list;
+    args->endpoint_count = 0;
+    return endpoints_add(args, list, ret_error);
 }
 
 static bool value_set(struct ctl_args *args, const struct flag *flag, struct slice word,
@@ -131,8 +142,15 @@ static bool value_set(struct ctl_args *args, const struct flag *flag, struct sli
                       flag->type == FLAG_BOOL ? "ParseBool" : "ParseInt", text, why);
         return value_reject(flag, text, ret_error);
     }
+    /* The first --endpoints replaces the default, and further ones add to it. */
+    if (flag == &ctl_endpoints_flag && !ctl_flag_is_given(args, flag))
+        args->endpoint_count = 0;
     if (flag == &ctl_endpoints_flag && !endpoints_add(args, word, ret_error))
         return false;
+    if (flag->type == FLAG_LIST && args->list_count == CTL_ENDPOINT_COUNT_MAX)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--%s is repeated too often", flag->name);
+    if (flag->type == FLAG_LIST)
+        args->lists[args->list_count++] = (struct ctl_occurrence){ flag, text };
     setting_put(args, setting);
     return true;
 }

@@ -43,6 +43,8 @@ struct ctl_command {
     bool is_action; /* it prints its text in either format, and adds fields to ctl.result */
     bool is_etcd;   /* it is etcdctl's or etcdutl's, and treats -w and arguments as they do */
 
+    bool ignores_context; /* it works on no existing cluster (tools/ctl/context.h) */
+
     /* Exactly one of these is set. */
     enum ctl_exit (*run)(struct ctl *ctl);
     const struct ctl_call *call; /* the command is a single request; see call.h */
@@ -56,11 +58,18 @@ struct ctl_setting {
     bool is_given; /* on the command line or in the environment */
 };
 
+struct ctl_occurrence {
+    const struct flag *flag;
+    const char *text;
+};
+
 struct ctl_args {
     const struct ctl_command *command; /* NULL: no command was given */
     struct slice group;                /* the first word, when its subcommand is missing */
     struct ctl_setting settings[CTL_COMMAND_FLAG_COUNT_MAX]; /* other flags have their default */
     size_t setting_count;
+    struct ctl_occurrence lists[CTL_ENDPOINT_COUNT_MAX]; /* of the flags of type FLAG_LIST */
+    size_t list_count;
     struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
     size_t endpoint_count;
     struct slice arguments[CTL_ARGUMENT_COUNT_MAX]; /* excluding the command's name */
@@ -93,6 +102,13 @@ bool ctl_flag_is_given(const struct ctl_args *args, const struct flag *flag);
 
 /* Returns the flag's value for the caller to change. This does not count as giving the flag. */
 struct flag_value *ctl_flag_override(struct ctl_args *args, const struct flag *flag);
+
+/* Replaces the default of a text or list flag. Borrows `text`. */
+void ctl_flag_default(struct ctl_args *args, const struct flag *flag, const char *text);
+
+/* Replaces the endpoints with those of a comma-separated list, which it borrows. */
+bool ctl_endpoints_set(struct ctl_args *args, struct slice list, struct ctl_error *ret_error)
+    MUST_USE;
 
 /* Copies the value of `from` to `to`, including whether it was given. */
 void ctl_flag_copy(struct ctl_args *args, const struct flag *to, const struct flag *from);

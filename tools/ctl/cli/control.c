@@ -8,9 +8,7 @@
 #include <unistd.h>
 
 #include "rpc/wire/addr.h"
-
-static const char default_path[] =
-    "/var/lib/holdfast/data/member/control.sock"; /* deploy/holdfast.yaml */
+#include "server/daemon/options.h"
 
 static bool is_listening(const char *path)
 {
@@ -39,10 +37,11 @@ bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error)
     if (path[0] == '\0') {
         bool is_explicit = ctl_flag_is_given(args, &ctl_endpoints_flag) ||
                            ctl_flag_is_given(args, &ctl_user_flag) ||
+                           ctl_flag_is_given(args, &ctl_cert_flag) ||
                            ctl_flag_is_given(args, &ctl_auth_jwt_token_flag) ||
                            ctl_flag_is_given(args, &ctl_discovery_srv_flag);
-        if (!is_explicit && geteuid() == 0 && is_listening(default_path))
-            use(ctl, default_path, "");
+        if (!is_explicit && ctl->node && is_listening(ctl->node->control_socket))
+            use(ctl, ctl->node->control_socket, "");
         return true;
     }
     if (ctl_flag_is_given(args, &ctl_endpoints_flag))

@@ -8,8 +8,8 @@
 
 #include "tools/ctl/cli/run.h"
 
-/* Makes the control socket the only endpoint if --socket is given, or if root specifies neither an
- * endpoint nor a user and the packaged service is running on this machine. */
+/* Makes the control socket the only endpoint if --socket is given, or if the context is a running
+ * node whose socket this user may open, and no flag names an endpoint or a user. */
 bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error);
 
 #endif

@@ -2,6 +2,9 @@
 
 #include "tools/ctl/cli/args.h"
 
+const struct flag ctl_context_flag =
+    FLAG("context", FLAG_TEXT, "",
+         "directory with the cluster's settings (default ~/.config/holdfast, or /etc/holdfast)");
 const struct flag ctl_endpoints_flag =
     FLAG("endpoints", FLAG_LIST, "127.0.0.1:2379", "gRPC endpoints: host:port,host:port");
 const struct flag ctl_standby_endpoints_flag =
@@ -61,6 +64,7 @@ const struct flag ctl_help_flag =
     FLAG("help", FLAG_BOOL, "false", "print help for a command", .letter = 'h');
 
 static const struct flag *const all[] = {
+    &ctl_context_flag,
     &ctl_endpoints_flag,
     &ctl_standby_endpoints_flag,
     &ctl_socket_flag,

@@ -4,9 +4,9 @@
 
 #include "base/flags.h"
 
-extern const struct flag ctl_endpoints_flag, ctl_standby_endpoints_flag, ctl_socket_flag,
-    ctl_dial_timeout_flag, ctl_command_timeout_flag, ctl_write_out_flag, ctl_hex_flag,
-    ctl_debug_flag, ctl_user_flag, ctl_password_flag, ctl_auth_jwt_token_flag,
+extern const struct flag ctl_context_flag, ctl_endpoints_flag, ctl_standby_endpoints_flag,
+    ctl_socket_flag, ctl_dial_timeout_flag, ctl_command_timeout_flag, ctl_write_out_flag,
+    ctl_hex_flag, ctl_debug_flag, ctl_user_flag, ctl_password_flag, ctl_auth_jwt_token_flag,
     ctl_max_request_bytes_flag, ctl_max_recv_bytes_flag, ctl_keepalive_time_flag,
     ctl_keepalive_timeout_flag, ctl_insecure_transport_flag, ctl_insecure_skip_tls_verify_flag,
     ctl_cacert_flag, ctl_cert_flag, ctl_key_flag, ctl_discovery_srv_flag,

@@ -24,6 +24,7 @@ enum { CTL_INPUT_BYTES_MAX = 64 << 20, CTL_USER_BYTES_MAX = 1024 };
 enum ctl_format { CTL_SIMPLE, CTL_JSON, CTL_FIELDS, CTL_TABLE, CTL_PROTOBUF, CTL_FORMAT_COUNT };
 extern const char *const ctl_format_names[CTL_FORMAT_COUNT];
 
+struct options;
 struct output;
 
 struct ctl {
@@ -36,6 +37,7 @@ struct ctl {
     char password[CTL_USER_BYTES_MAX];
     const char *token;                       /* used instead of a user; NULL: none */
     char control[CLIENT_ENDPOINT_BYTES_MAX]; /* the endpoint that control.h chose */
+    const struct options *node;              /* the local node, if it is the context; else NULL */
     FILE *in;
     FILE *out;
     FILE *errors;

@@ -3,6 +3,7 @@
 
 #include "server/machine/succession.h"
 #include "tools/ctl/cli/output.h"
+#include "tools/ctl/cli/region.h"
 #include "tools/ctl/cluster/old_cluster.h"
 #include "tools/ctl/cluster/promotion.h"
 #include "tools/ctl/commands.h"
@@ -101,6 +102,8 @@ static enum ctl_exit standby_promote_run(struct ctl *ctl)
     static struct ctl chosen; /* large */
     struct promotion p = { .group = ctl, .chosen = &chosen };
     bool is_forced = ctl_flag_bool(&ctl->args, &force_flag);
+    if (!ctl_region_swap(ctl, &p.why))
+        return ctl_report(ctl, &p.why);
     standby_choose(ctl, &chosen);
     Holdfastpb__StandbyResponse *standby = standby_require(&chosen, NULL, &p.why);
     if (!standby) /* a member's own cluster would pass for the old one */

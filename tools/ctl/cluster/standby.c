@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "tools/ctl/cli/probe.h"
+#include "tools/ctl/cli/region.h"
 #include "tools/ctl/cli/show.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
@@ -162,6 +163,9 @@ static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
 
 static enum ctl_exit standby_status_run(struct ctl *ctl)
 {
+    struct ctl_error error;
+    if (!ctl_region_swap(ctl, &error))
+        return ctl_report(ctl, &error);
     struct ctl_probes probes = standbys_probe(ctl);
     enum ctl_exit worst = probes.items != NULL ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
     for (size_t i = 0; i < probes.count && probes.items != NULL; i++) {

@@ -9,6 +9,7 @@
 #include "server/backup/format/heartbeat.h"
 #include "server/members/epoch.h"
 #include "tools/ctl/cli/output.h"
+#include "tools/ctl/cli/region.h"
 #include "tools/ctl/cluster/fence.h"
 #include "tools/ctl/cluster/promotion.h"
 #include "tools/ctl/commands.h"
@@ -354,14 +355,27 @@ static bool switch_over(struct switchover *s, struct ctl_error *ret_error)
     return true;
 }
 
+/* Both regions are one cluster, with the same CA and users. */
+static void source_defaults_set(struct ctl_args *args)
+{
+    ctl_flag_default(args, &ctl_from_flag, ctl_flag_text(args, &ctl_standby_endpoints_flag));
+    ctl_flag_default(args, &ctl_from_cacert_flag, ctl_flag_text(args, &ctl_cacert_flag));
+    ctl_flag_default(args, &ctl_from_cert_flag, ctl_flag_text(args, &ctl_cert_flag));
+    ctl_flag_default(args, &ctl_from_key_flag, ctl_flag_text(args, &ctl_key_flag));
+}
+
 static enum ctl_exit standby_switch_run(struct ctl *ctl)
 {
     static struct switchover s; /* large */
     struct ctl_error error;
+    if (!ctl_region_swap(ctl, &error))
+        return ctl_report(ctl, &error);
+    source_defaults_set(&ctl->args);
     if (ctl_flag_slice(&ctl->args, &ctl_from_flag).size == 0)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
                                  "--from is required: the endpoints of the primary cluster");
     s.from = ctl_flag_text(&ctl->args, &ctl_from_flag);
+    printf("Switching over from %s.\n", s.from);
     s.promotion = (struct promotion){ .group = ctl, .chosen = &s.standby };
     standby_choose(ctl, &s.standby);
     bool ok = ctl_source_of(ctl, &s.source, &error) &&
@@ -376,9 +390,9 @@ const struct ctl_command ctl_standby_switch_command = {
     .name = "standby switch",
     .summary = "Performs a planned switchover to a standby, without losing writes",
     .details =
-        "--endpoints is the standby, and --from is the primary cluster. Checks that the standby\n"
-        "and a majority of its group are ready, stops writes on the primary, waits for the\n"
-        "standby to catch up, and promotes it. To abort, run `unfence` against the primary.",
+        "Checks that a majority of the standbys is ready, stops writes on the primary, waits\n"
+        "for a standby to catch up, and promotes it. To abort, run `unfence`. Without a context\n"
+        "that lists both regions, --endpoints is the standby, and --from is the primary.",
     .examples = "holdfastctl standby switch --endpoints s1:2379 --from n1:2379,n2:2379,n3:2379",
     .is_action = true,
     .run = standby_switch_run,

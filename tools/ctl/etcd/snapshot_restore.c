@@ -80,7 +80,8 @@ static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_res
         .progress_owner = &progress,
     };
     if (!bump_choose(ctl, &options.bump_revisions, ret_error) ||
-        !new_member_path(data_dir, member_dir, ret_error))
+        !new_member_path(data_dir, member_dir, ret_error) ||
+        !new_member_stop(ctl, loop, member_dir, ret_error))
         return false;
     int exported_fd = -1;
     if (layout_is_store_file(options.source)) {
@@ -102,6 +103,8 @@ static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
     char data_dir[PATH_BYTES_MAX];
     struct error detail = { 0 };
     const struct loop_options options = loop_options_offline(1);
+    if (!new_member_configure(ctl, false, &error))
+        return ctl_report(ctl, &error);
     const char *given = ctl_flag_text(&ctl->args, &new_member_data_dir_flag);
     int size = given[0] != '\0' ? snprintf(data_dir, sizeof data_dir, "%s", given)
                                 : snprintf(data_dir, sizeof data_dir, "%s.etcd",
@@ -115,7 +118,7 @@ static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
     if (ok && loop_open(&loop, &options, &detail) != LOOP_OK)
         ok = ctl_fail(&error, CTL_EXIT_ERROR, "cannot create an event loop: %s", detail.message);
     struct restore_result result;
-    ok = ok && restore(ctl, loop, &result, data_dir, &error);
+    ok = ok && restore(ctl, loop, &result, data_dir, &error) && new_member_start(ctl, &error);
     loop_close(loop);
     if (!ok)
         return ctl_report(ctl, &error);
@@ -149,5 +152,5 @@ const struct ctl_command ctl_snapshot_restore_command = {
         &new_member_data_dir_flag, &new_member_name_flag, &new_member_cluster_flag,
         &new_member_token_flag, &new_member_peer_urls_flag, &new_member_bump_flag,
         &keep_revisions_flag, &skip_hash_check_flag, &mark_compacted_flag, &wal_dir_flag,
-        &initial_memory_map_size_flag, &new_member_encryption_key_flag),
+        &initial_memory_map_size_flag, &new_member_encryption_key_flag, &new_member_unit_flag),
 };

@@ -85,8 +85,6 @@ bool undelete_flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
     struct keys keys;
     if (!keys_make(ctl, &keys, ret_error))
         return false;
-    if (ctl_flag_slice(args, &restore_into_flag).size == 0)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--kubernetes-namespace needs --into");
     if (ctl_flag_is_given(args, &restore_prefix_flag) ||
         ctl_flag_bool(args, &restore_overwrite_flag) ||
         ctl_flag_bool(args, &restore_with_leased_flag))

@@ -18,17 +18,6 @@ const struct flag ctl_from_key_flag =
 
 static const uint8_t all_keys[1] = { 0 };
 
-static bool endpoints_split(struct ctl_args *args, struct slice text, struct ctl_error *ret_error)
-{
-    args->endpoint_count = 0;
-    for (struct slice endpoint; flag_list_next(&text, &endpoint);) {
-        if (args->endpoint_count == CTL_ENDPOINT_COUNT_MAX)
-            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many endpoints in --from");
-        args->endpoints[args->endpoint_count++] = endpoint;
-    }
-    return true;
-}
-
 bool ctl_source_of(const struct ctl *ctl, struct ctl *ret_source, struct ctl_error *ret_error)
 {
     *ret_source = *ctl;
@@ -37,8 +26,8 @@ bool ctl_source_of(const struct ctl *ctl, struct ctl *ret_source, struct ctl_err
     ctl_flag_copy(&ret_source->args, &ctl_cacert_flag, &ctl_from_cacert_flag);
     ctl_flag_copy(&ret_source->args, &ctl_cert_flag, &ctl_from_cert_flag);
     ctl_flag_copy(&ret_source->args, &ctl_key_flag, &ctl_from_key_flag);
-    return endpoints_split(&ret_source->args, ctl_flag_slice(&ctl->args, &ctl_from_flag),
-                           ret_error) &&
+    return ctl_endpoints_set(&ret_source->args, ctl_flag_slice(&ctl->args, &ctl_from_flag),
+                             ret_error) &&
            ctl_user_parse(ret_source, ret_error);
 }
 

@@ -12,6 +12,7 @@
 #include "tools/ctl/backup/object_lock.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/setup/backup_init.h"
 
 static const struct flag another_cluster_flag =
     FLAG("another-cluster", FLAG_BOOL, "false",
@@ -23,49 +24,55 @@ static const struct flag recovery_key_flag = FLAG(
 
 /* Nodes with different signing keys reject each other's files, including the record of a promotion,
  * so a cluster keeps one signing key for as long as it uses a repository. */
-static bool new_signer_check(const struct ctl *ctl, struct repository *repository,
-                             struct error *error)
+static bool new_signer_check(struct repository *repository, const char *remedy, struct error *error)
 {
     bool is_signed;
-    if (ctl_flag_text(&ctl->args, &source_keys_flag)[0] == '\0' ||
-        ctl_flag_bool(&ctl->args, &another_cluster_flag))
-        return true;
     return trust_find_signed(repository, &is_signed, error) &&
            (!is_signed ||
-            error_set(error, "the repository already has a signed backup, which new keys could not "
-                             "continue: use `backup rotate-keys` to replace its keys, or pass "
-                             "--another-cluster if the keys are for a different cluster"));
+            error_set(
+                error,
+                "the repository already has a signed backup, which new keys could not continue: %s",
+                remedy));
 }
 
-static bool repository_prepare(struct output *o, struct ctl_error *ret_error)
+bool backup_repository_prepare(struct output *o, const char *url, const char *remedy,
+                               struct error *error)
 {
-    const struct ctl *ctl = o->ctl;
-    struct error error = { 0 };
     struct repository *repository;
-    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
-    if (url[0] == '\0')
-        return ctl_fail(
-            ret_error, CTL_EXIT_BAD_ARGS,
-            "--repository is required: a URL such as file:///srv/backup or s3://bucket/prefix");
-    if (repository_open(&repository, url, &error) != REPOSITORY_OK)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
-    bool ok = probe_run(repository, &error) == REPOSITORY_OK && marker_put(repository, &error) &&
-              new_signer_check(ctl, repository, &error);
-    if (ok) {
+    if (repository_open(&repository, url, error) != REPOSITORY_OK)
+        return false;
+    bool ok = probe_run(repository, error) == REPOSITORY_OK && marker_put(repository, error) &&
+              (remedy == NULL || new_signer_check(repository, remedy, error));
+    if (ok && o != NULL) {
         output_line(o, "The repository passed the read and write test.\n");
         object_lock_print(repository, o);
         output_line(o, "\n");
     }
     repository_close(repository);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
+    return ok;
+}
+
+static bool repository_prepare(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
+    const char *remedy = "use `backup rotate-keys` to replace its keys, or pass --another-cluster "
+                         "if the keys are for a different cluster";
+    if (url[0] == '\0')
+        return ctl_fail(
+            ret_error, CTL_EXIT_BAD_ARGS,
+            "--repository is required: a URL such as file:///srv/backup or s3://bucket/prefix");
+    if (ctl_flag_text(&ctl->args, &key_files_members_flag)[0] == '\0' ||
+        ctl_flag_bool(&ctl->args, &another_cluster_flag))
+        remedy = NULL;
+    *ret_error = (struct ctl_error){ .code = CTL_EXIT_ERROR };
+    return backup_repository_prepare(ctl->result, url, remedy, &ret_error->cause);
 }
 
 /* ---- the keys ---- */
 
 static bool recovery_key_issue(const struct ctl *ctl, const struct backup_keys *recovery,
-                               struct ctl_error *ret_error)
+                               const char *path, struct ctl_error *ret_error)
 {
-    const char *path = ctl_flag_text(&ctl->args, &recovery_key_flag);
     if (path[0] != '\0')
         return key_files_save_recovery_key(ctl, recovery, path, ret_error);
     if (key_files_show_recovery_key(ctl, recovery, ret_error))
@@ -75,14 +82,15 @@ static bool recovery_key_issue(const struct ctl *ctl, const struct backup_keys *
     return false;
 }
 
-static bool recovery_key_generate(const struct ctl *ctl, const struct signer *signer,
-                                  struct backup_keys *keys, struct ctl_error *ret_error)
+static bool recovery_key_generate(const struct ctl *ctl, const char *path,
+                                  const struct signer *signer, struct backup_keys *keys,
+                                  struct ctl_error *ret_error)
 {
     struct backup_keys recovery = { .signers = { *signer }, .signer_count = 1 };
     struct age_recipient recipient;
     bool ok = key_files_add_identity(&recovery, &recipient, ret_error) &&
               key_files_add_recipient(keys, &recipient, ret_error) &&
-              recovery_key_issue(ctl, &recovery, ret_error);
+              recovery_key_issue(ctl, &recovery, path, ret_error);
     explicit_bzero(&recovery, sizeof recovery);
     return ok;
 }
@@ -104,8 +112,8 @@ static bool recipients_use(const struct ctl *ctl, const struct signer *signer,
 }
 
 /* Creates both files or neither. An empty standby_path means that no standby file is wanted. */
-static bool files_write(struct backup_keys *keys, const char *path, const char *standby_path,
-                        struct ctl_error *ret_error)
+static bool node_files_create(struct backup_keys *keys, const char *path, const char *standby_path,
+                              struct ctl_error *ret_error)
 {
     struct age_recipient recipient;
     if (standby_path[0] == '\0')
@@ -120,6 +128,33 @@ static bool files_write(struct backup_keys *keys, const char *path, const char *
         unlink(standby_path);
     return ok;
 }
+
+bool backup_keys_generate(const struct ctl *ctl, const char *path, const char *standby_path,
+                          const char *recovery_path, struct ctl_error *ret_error)
+{
+    struct backup_keys keys = { 0 };
+    struct signer signer;
+    char signer_text[KEYS_TEXT_BYTES];
+    if (!signing_key_make(&keys.signing_key) || !signing_key_signer(&keys.signing_key, &signer))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
+    bool has_recipient = ctl_flag_text(&ctl->args, &key_files_recipient_flag)[0] != '\0'
+                             ? recipients_use(ctl, &signer, &keys, ret_error)
+                             : recovery_key_generate(ctl, recovery_path, &signer, &keys, ret_error);
+    bool ok = has_recipient && node_files_create(&keys, path, standby_path, ret_error);
+    explicit_bzero(&keys, sizeof keys);
+    if (has_recipient && !ok && recovery_path[0] != '\0')
+        unlink(recovery_path); /* created above; it would only block the next attempt */
+    if (!ok)
+        return false;
+    signer_format(&signer, signer_text);
+    output_text(ctl->result, "signer", signer_text);
+    output_text(ctl->result, "keys_file", path);
+    output_text(ctl->result, "standby_keys_file", standby_path);
+    output_text(ctl->result, "recovery_key_file", recovery_path);
+    return true;
+}
+
+/* ---- the command ---- */
 
 static bool path_check(const char *path, struct ctl_error *ret_error)
 {
@@ -142,7 +177,7 @@ static bool recovery_path_check(const char *path, struct ctl_error *ret_error)
 static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &ctl->args;
-    bool has_keys = ctl_flag_text(args, &source_keys_flag)[0] != '\0';
+    bool has_keys = ctl_flag_text(args, &key_files_members_flag)[0] != '\0';
     bool has_standby = ctl_flag_text(args, &key_files_standby_flag)[0] != '\0';
     bool has_recipient = ctl_flag_text(args, &key_files_recipient_flag)[0] != '\0';
     bool has_recovery = ctl_flag_text(args, &recovery_key_flag)[0] != '\0';
@@ -156,20 +191,16 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
                "--recipient uses your own keys, so there is nothing to write to --recovery-key");
 }
 
-static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_error *ret_error)
+static bool init(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    struct signer signer;
-    char signer_text[KEYS_TEXT_BYTES];
-    struct output *o = ctl->result;
-    const char *path = ctl_flag_text(&ctl->args, &source_keys_flag);
+    const char *path = ctl_flag_text(&ctl->args, &key_files_members_flag);
     const char *standby_path = ctl_flag_text(&ctl->args, &key_files_standby_flag);
     const char *recovery_path = ctl_flag_text(&ctl->args, &recovery_key_flag);
-    bool is_given = ctl_flag_text(&ctl->args, &key_files_recipient_flag)[0] != '\0';
     /* A repeated run must fail before it writes the marker: if the repository is not mounted, that
      * would make the running cluster archive to the empty mount point. */
     if (!flags_check(ctl, ret_error) || !path_check(path, ret_error) ||
         !path_check(standby_path, ret_error) || !recovery_path_check(recovery_path, ret_error) ||
-        !repository_prepare(o, ret_error))
+        !repository_prepare(ctl, ret_error))
         return false;
     if (path[0] == '\0') {
         fputs("No keys were generated, because --keys was not given. Members that run without\n"
@@ -177,20 +208,8 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
               ctl->out);
         return true;
     }
-    if (!signing_key_make(&keys->signing_key) || !signing_key_signer(&keys->signing_key, &signer))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
-    if (!(is_given ? recipients_use : recovery_key_generate)(ctl, &signer, keys, ret_error))
+    if (!backup_keys_generate(ctl, path, standby_path, recovery_path, ret_error))
         return false;
-    if (!files_write(keys, path, standby_path, ret_error)) {
-        if (recovery_path[0] != '\0')
-            unlink(recovery_path); /* created above; it would only block the next attempt */
-        return false;
-    }
-    signer_format(&signer, signer_text);
-    output_text(o, "signer", signer_text);
-    output_text(o, "keys_file", path);
-    output_text(o, "standby_keys_file", standby_path);
-    output_text(o, "recovery_key_file", recovery_path);
     if (recovery_path[0] != '\0')
         fprintf(ctl->out,
                 "The recovery key is in %s. Nobody can read the backup without it, so move it\n"
@@ -211,16 +230,13 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
 static enum ctl_exit backup_init_run(struct ctl *ctl)
 {
     struct ctl_error error;
-    struct backup_keys keys = { 0 };
-    bool ok = init(ctl, &keys, &error);
-    explicit_bzero(&keys, sizeof keys);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return init(ctl, &error) ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
 const struct ctl_command ctl_backup_init_command = {
     .name = "backup init",
     .arguments = "--repository <URL> [--keys <file>]",
-    .summary = "Tests a backup repository and generates encryption and signing keys",
+    .summary = "Prepares a repository and keys for a cluster that `init` did not create",
     .details = "Prints the recovery key, which decrypts the backup, and asks you to confirm it.\n"
                "To run unattended, have it written to a new file instead with --recovery-key.\n"
                "The members' keys are written to --keys. To use existing keys from age-keygen\n"
@@ -231,8 +247,9 @@ const struct ctl_command ctl_backup_init_command = {
                 "holdfastctl backup init --repository s3://bucket/prefix --keys members.keys "
                 "--recovery-key recovery.key",
     .is_action = true,
+    .ignores_context = true,
     .run = backup_init_run,
-    .flags =
-        CTL_COMMAND_FLAGS(&source_repository_flag, &source_keys_flag, &key_files_recipient_flag,
-                          &key_files_standby_flag, &recovery_key_flag, &another_cluster_flag),
+    .flags = CTL_COMMAND_FLAGS(&source_repository_flag, &key_files_members_flag,
+                               &key_files_recipient_flag, &key_files_standby_flag,
+                               &recovery_key_flag, &another_cluster_flag),
 };
