@@ -1,9 +1,7 @@
 """The commands in docs/, run in page order, behave as the page describes."""
 
-import collections
 import contextlib
 import os
-import pathlib
 import re
 import signal
 import subprocess
@@ -11,42 +9,13 @@ import urllib.request
 
 import pytest
 
-from harness.cluster import BUILD, WAIT_S, Etcd, free_ports, run, wait_until
+from harness.cluster import BUILD, WAIT_S, Etcd, run, wait_until
+from harness.pages import DOCS, steps_of
 
-DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
-BLOCK = re.compile(r"^```(sh|text)\n(.*?)^```$", re.M | re.S)
 LONG_TIMEOUTS = {"ETCDCTL_COMMAND_TIMEOUT": "60s"}  # an election on a busy machine takes longer
 PATH = f"{BUILD}:{os.path.dirname(Etcd.program)}:{os.environ['PATH']}"
 KILL = re.compile(r"^kill -9 (\d+)$", re.M)
 MEMBER = re.compile(r"(n\d)  http://(\S+)  process (\d+)")
-
-
-class Step:
-    """One block of commands, and the output that the page shows for it, if any."""
-
-    def __init__(self, command):
-        self.command = command
-        self.expected = None
-        self.keeps_running = command.startswith("# third terminal")
-
-    def check(self, output):
-        """`…` in the page matches anything within a line or, on a line of its own, any number of lines."""
-        pattern = "".join(r"(.*\n)*" if line == "…" else ".*".join(map(re.escape, line.split("…"))) + r"\n"
-                          for line in (self.expected or "").strip().split("\n"))
-        assert self.expected is None or re.fullmatch(pattern, output.strip() + "\n"), \
-            f"{self.command}\nprinted\n{output}\ninstead of\n{self.expected}"
-
-
-def steps_of(page, fill_in=str):
-    steps = []
-    for language, text in BLOCK.findall(fill_in((DOCS / page).read_text())):
-        if language == "sh":
-            steps.append(Step(text))
-        elif steps[-1].expected is None:
-            steps[-1].expected = text
-        else:  # further output of the long-running command
-            next(step for step in steps if step.keeps_running).expected = text
-    return steps
 
 
 class Demo:
@@ -129,33 +98,6 @@ def follow(steps, directory, demo=None):
                 assert code == 0 or step.expected, f"{step.command} exited with {code}:\n{out.read_text()}"
         for step, out in running:
             wait_until(lambda: out.read_text() == step.expected, f"{step.command} did not print the expected output")
-
-
-def on_free_ports():
-    """Returns a function that replaces each of the guides' ports with a free one, the same in every call."""
-    ports = collections.defaultdict(lambda: str(free_ports(1)[0]))
-    return lambda text: re.sub(r"\b\d?23(79|80)\b", lambda port: ports[port[0]], text)
-
-
-@pytest.mark.parametrize("page", sorted(page.name for page in DOCS.glob("how-to/*.md")))
-def test_how_to_guide(page, tmp_path):
-    guide = (DOCS / "how-to" / page).read_text()
-    first, *numbered, last = re.findall(r"^## (\S+)", guide, re.M)
-    assert (first, numbered, last) == ("Prerequisites", [f"{i + 1}." for i in range(len(numbered))], "Check")
-    assert "(../practice.md)" in guide
-    assert not re.search(r"^ *holdfastd ", guide, re.M), "use ./start, or the reader's cleanup misses the member"
-    fill_in = on_free_ports()
-    steps = steps_of("practice.md", fill_in) + steps_of(f"how-to/{page}", fill_in)
-    assert steps[-1].expected, "the final check shows no output"
-    follow(steps, tmp_path / "work")
-
-
-def test_practice_scripts_report_mistakes(tmp_path):
-    step = Step("""./start n5; ./start n1 --no-such-flag
-        ./start n4; ./start n4; ./start s1
-        ls *.pid; ./stop n4; ./start s1 && ./stop s1 && echo stopped""")
-    step.expected = "usage: …\nn1 has exited: …\n…\nn4 is already running\nport … is in use…\nn4.pid\nstopped"
-    follow([*steps_of("practice.md", on_free_ports()), step], tmp_path / "work")
 
 
 def test_getting_started(demo, tmp_path):

@@ -1,0 +1,147 @@
+"""The how-to guides work as written, on the cluster that `holdfastctl init` creates. Only the bucket is replaced."""
+
+import pathlib
+import re
+
+import pytest
+
+from harness.cluster import Etcd
+from harness.deployment import Deployment, is_supported
+from harness.pages import DOCS, steps_of
+
+MEMBERS = [f"10.0.0.{i}" for i in (1, 2, 3)]
+CRASH = "systemctl kill --signal=KILL holdfast"
+WIPE = "rm -r /var/lib/holdfast/data"
+START = "systemctl start --no-block holdfast"
+HEALTHY = "…\n3 of 3 voters are healthy…\n…"
+
+
+@pytest.fixture
+def machines():
+    if not is_supported():
+        pytest.skip("needs network namespaces")
+    with Deployment() as deployment:
+        yield deployment
+
+
+@pytest.fixture
+def prod(machines):
+    machines.follow("set-up-a-cluster")
+    return machines
+
+
+def command_count(steps):
+    """A loop counts once for each machine."""
+    text = "".join(step.command for step in steps).replace("\\\n", "")
+    text = re.sub(r"for i in 1 2 3; do\n(.*?)done\n", lambda loop: 3 * loop[1], text, flags=re.S)
+    assert not re.search(";|&&", text)
+    return text.count("\n")
+
+
+def test_the_number_of_commands():
+    set_up = steps_of("how-to/set-up-a-cluster.md")[:-1]
+    assert set_up[-1].command.endswith(" doctor\n") and not set_up[-1].expected, "doctor must exit with 0"
+    assert command_count(set_up) == 8
+    # The last step of these only reads a key.
+    assert command_count(steps_of("how-to/restore-a-lost-cluster.md")[:-1]) == len(MEMBERS)
+    assert command_count(steps_of("how-to/fail-over.md")[:-1]) == 1
+
+
+def test_every_guide_is_followed():
+    followed = set(re.findall(r'follow\("(.*)"\)', pathlib.Path(__file__).read_text()))
+    assert {page.stem for page in DOCS.glob("how-to/*.md")} <= followed
+
+
+def test_restore_failover_and_failback(prod):
+    assert "nothing was changed" in prod.call(steps_of("how-to/restore-a-lost-cluster.md")[0].command)[1]
+    prod.sh("holdfastctl blame greeting", "… put …")
+    prod.on(MEMBERS, f"{CRASH}; {WIPE}")
+    prod.on(MEMBERS[:1], START)  # as after a reboot
+    prod.on(MEMBERS[2:], "rmdir /var/lib/holdfast")  # as on a new machine
+    prod.follow("restore-a-lost-cluster")
+    prod.sh("holdfastctl survive", HEALTHY)
+    prod.sh("! grep -r AGE-SECRET /srv/machines/*/etc/holdfast")
+
+    prod.follow("set-up-standbys")
+    prod.sh("! grep -r $(tail -n 1 prod/operator/recovery.key) /srv/machines/*/etc/holdfast")
+    prod.on(MEMBERS, CRASH)
+    prod.follow("fail-over")
+    prod.sh("holdfastctl put written during-the-outage")
+    prod.on(MEMBERS[2:], WIPE)
+    prod.follow("fail-back")
+    prod.sh("ssh 10.0.0.3 sudo holdfastctl get written", "written\nduring-the-outage")
+    prod.sh("holdfastctl survive", HEALTHY)
+
+
+def test_standbys_from_the_start(machines):
+    machines.sh("""holdfastctl init --backup file:///srv/backup/prod --out prod \
+        $(for i in 1 2 3; do echo --member n$i=10.0.0.$i,zone=$i --standby s$i=10.1.0.$i,zone=$i; done) >printed
+        grep 'ssh 10.1' printed >standbys; bash -e standbys
+        grep 'ssh 10.0' printed >members; bash -e members
+        mkdir .config; ln -s ~/prod/operator .config/holdfast""")
+    machines.take(steps_of("how-to/set-up-standbys.md")[-1])
+    machines.follow("add-a-member")
+    machines.follow("remove-a-member")
+    machines.follow("add-an-application")
+    machines.follow("switch-over")
+    machines.sh("holdfastctl --context prod/app put app/region second", "OK")
+
+
+def test_membership(prod):
+    prod.on(MEMBERS[2:], CRASH)
+    prod.follow("diagnose-a-cluster")
+    prod.follow("add-a-member")
+    prod.follow("remove-a-member")
+    prod.follow("replace-a-member")
+    prod.follow("upgrade")
+
+
+def test_credentials(prod):
+    prod.follow("add-an-application")
+    prod.follow("open-the-console-over-mtls")
+    prod.follow("renew-certificates")
+    prod.follow("revoke-a-certificate")
+    prod.follow("issue-jwts")
+
+
+def test_backups(prod):
+    prod.sh("holdfastctl put board/1 a; holdfastctl put board/2 b; holdfastctl del board/ --prefix")
+    prod.follow("restore-deleted-keys")
+    prod.sh("holdfastctl del board/1")
+    prod.sh("ssh 10.0.0.1 sudo holdfastctl restore --prefix board/ --revision 4 --keys - <prod/operator/recovery.key",
+            "…\nRestored  1 of 2 keys\n…")
+    prod.sh("holdfastctl --endpoints 10.0.0.1:2379 snapshot save backup.db; holdfastctl put greeting later")
+    prod.on(MEMBERS[:1], "systemctl start holdfast-backup@verify.service")
+    prod.follow("verify-backups")
+    prod.follow("restore-a-snapshot")
+
+
+def test_rollback(prod):
+    prod.sh("holdfastctl put greeting garbage")
+    prod.follow("roll-back-a-cluster")
+
+
+def test_quorum_loss_with_a_survivor_behind_the_backup(prod):
+    prod.on(MEMBERS[:1], "systemctl stop holdfast")
+    prod.sh("holdfastctl put late write")
+    prod.sh("holdfastctl blame late", "… put …")
+    prod.on(MEMBERS[1:], f"{CRASH}; {WIPE}")
+    prod.follow("recover-from-quorum-loss")
+    prod.sh("holdfastctl get late", "late\nwrite")
+
+
+def test_full_quota(prod):
+    prod.on(MEMBERS, "echo quota-backend-bytes: 8000000 >>/etc/holdfast/holdfast.yaml; systemctl restart holdfast")
+    prod.sh("until holdfastctl alarm list | grep NOSPACE; do openssl rand 400000 | holdfastctl put reports/1 || :; done")
+    prod.follow("free-space")
+
+
+def test_witness(machines):
+    machines.follow("set-up-a-witness")
+
+
+def test_migration(machines):
+    url = "http://10.0.0.9:2379"
+    machines.on(["10.0.0.9"], f"{Etcd.program} --listen-client-urls {url} --advertise-client-urls {url} >log 2>&1 &")
+    machines.sh(f"holdfastctl --endpoints {url} put greeting hello")
+    machines.follow("migrate-a-live-cluster")

@@ -1,0 +1,72 @@
+"""An operator's shell, from which machines at any address in 10.0.0.0/8 can be reached with ssh. The script `machine`
+simulates them. Without root, the service runs as the same user as the operator."""
+
+import os
+import pathlib
+import re
+import subprocess
+import time
+
+from harness.cluster import BUILD, WAIT_S, run
+from harness.pages import Step, steps_of
+
+IS_ROOT = os.geteuid() == 0
+UNSHARE = ["unshare", *([] if IS_ROOT else ["--map-root-user"]), "--net", "--mount-proc", "--pid", "--kill-child"]
+PATH = f"/srv/bin:/usr/sbin:{os.environ['PATH']}"
+# A reader repeats such a command until the cluster has reached the state that the guide describes.
+QUERY = re.compile(r"holdfastctl (--context \S+ )?(doctor|survive|get|blame|history|standby (status|lost)|alarm list)\b")
+
+
+def is_supported():
+    return run([*UNSHARE, "ip", "link", "add", "type", "veth"], check=False, env={"PATH": PATH}).returncode == 0
+
+
+def without_s3(text):
+    return re.sub(r"'s3://bucket/(\w+)\S*'", r"file:///srv/backup/\1", text)
+
+
+class Deployment:
+    def __enter__(self):
+        self.world = subprocess.Popen(
+            [*UNSHARE, pathlib.Path(__file__).with_name("machine"), BUILD, "379" if IS_ROOT else "0"],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, "PATH": PATH})
+        assert self.world.stdout.readline() == b"ready\n"
+        return self
+
+    def __exit__(self, *_):
+        print(self.call("tail -n 15 /srv/machines/*/lib/log")[1])  # shown if the test has failed
+        self.world.communicate()
+
+    def call(self, script):
+        """Returns the exit status and the output. The first command that fails ends the script."""
+        pid = self.world.pid
+        result = run(["nsenter", f"--target={pid}", *([] if IS_ROOT else ["--user", "--preserve-credentials"]), "--net",
+                      "--mount", f"--pid=/proc/{pid}/ns/pid_for_children", "bash", "-ec", f"cd; exec 2>&1\n{script}"],
+                     check=False, env={"PATH": PATH, "HOME": "/srv/home"}, timeout_s=2 * WAIT_S)
+        return result.returncode, result.stdout.decode()
+
+    def take(self, step):
+        deadline = time.monotonic() + (WAIT_S if QUERY.match(step.command) else 0)
+        while True:
+            code, output = self.call(step.command)
+            try:
+                step.check(output)
+                assert code == 0 or step.expected, f"{step.command} exited with {code}:\n{output}"
+                return output
+            except AssertionError:
+                if time.monotonic() >= deadline:
+                    raise
+            time.sleep(0.25)
+
+    def sh(self, script, expected=None):
+        step = Step(script)
+        step.expected = expected
+        return self.take(step)
+
+    def on(self, hosts, command):
+        for host in hosts:
+            self.sh(f"ssh {host} '{command}'")
+
+    def follow(self, guide):
+        for step in steps_of(f"how-to/{guide}.md", without_s3):
+            self.take(step)
