@@ -74,7 +74,7 @@ nav:
       - holdfast-bench: reference/holdfast-bench.md
       - holdfast-check: reference/holdfast-check.md
       - Compatibility with etcd: docs/compatibility.md
-      - Resource limits: docs/limits.md
+      - Limits: docs/limits.md
       - The lifecycle of a node: docs/lifecycle.md
       - Glossary: docs/glossary.md
       - Changelog: CHANGELOG.md
@@ -88,14 +88,18 @@ nav:
       - Releasing: docs/internals/releasing.md
       - Architecture: ARCHITECTURE.md
       - Decisions: docs/internals/decisions.md
-      - Invariants: docs/invariants.md
+      - Invariants: docs/internals/invariants.md
       - Consensus: docs/internals/consensus.md
       - Storage: docs/internals/storage.md
       - Formats: docs/internals/formats.md
       - The node: docs/internals/node.md
       - API internals: docs/internals/api-internals.md
+      - Resource bounds: docs/internals/limits.md
+      - Threats to the repository: docs/internals/repository-threats.md
+      - Terms in the code: docs/internals/glossary.md
+      - Benchmarks: docs/internals/benchmarks.md
       - Testing: docs/internals/testing.md
-      - Jepsen-style testing: docs/jepsen.md
+      - Jepsen-style testing: docs/internals/jepsen.md
       - Known etcd bugs: docs/internals/etcd-bugs.md
       - Mutants: docs/internals/mutants.md
       - Coverage of raft/: docs/internals/coverage-raft.md

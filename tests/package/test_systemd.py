@@ -137,11 +137,11 @@ def test_a_member_that_has_lost_its_disk_is_replaced(machines):
     assert last.sh("holdfastctl get a") == "a\nb"
 
 
-def test_a_member_is_replaced_by_the_runbook(machines):
+def test_a_member_is_replaced_as_the_manual_says(machines):
     first, _, last = machines
     start(machines)
     before = first.sh("holdfastctl put a b >/dev/null; holdfastctl member list | grep n3")
-    last.sh(commands_after("For n3 with the package", "runbook.md"))
+    last.sh(commands_after("For n3 with the package", "operations.md"))
     wait_until(lambda: first.succeeds("holdfastctl member list | grep 'n3.*false'"), "the learner was not promoted")
     assert before not in first.sh("holdfastctl member list")
     assert last.sh("systemctl restart holdfast; holdfastctl get a") == "a\nb"

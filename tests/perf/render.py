@@ -75,7 +75,8 @@ def limits_text(results):
              ("echoes, 1,000 in flight", HOLDFAST, "echo-1000", "ops_per_s", "/s"))
     texts = [f"{what}, {measured(results.median(*key), unit)}" for what, *key, unit in found
              if results.median(*key)]
-    return f"[Limits of the machine](#limits-of-the-machine) in this run: {'; '.join(texts)}." if texts else ""
+    link = "[Limits of the machine](internals/benchmarks.md#limits-of-the-machine)"
+    return f"{link} in this run: {'; '.join(texts)}." if texts else ""
 
 
 def errors_text(results):
