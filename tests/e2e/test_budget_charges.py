@@ -1,4 +1,4 @@
-"""Resources that a call holds are charged to its principal until they are released (docs/limits.md,
+"""Resources that a call holds are charged to its principal until they are released (docs/internals/limits.md,
 "Budgets"). Authentication is disabled, so each source address is a principal."""
 
 import contextlib

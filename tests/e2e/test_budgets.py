@@ -1,4 +1,4 @@
-"""One attacker with many connections targets each limit in docs/limits.md, both anonymously and as a user
+"""One attacker with many connections targets each limit in docs/internals/limits.md, both anonymously and as a user
 with access to one prefix. Meanwhile root, logins, probes and the control socket must be served, and memory
 must stay bounded. Only the user, who is trusted for availability, may slow the leader until it hands over. All
 traffic comes from one address, as behind a load balancer.
@@ -27,7 +27,7 @@ from harness.metrics import MB, anon_bytes, metric
 from harness.small_machine import FILES_MAX, SOCKETS_MAX
 
 FILES = min(2048, FILES_MAX)  # per member, so that the connection limit is cheap to reach
-ANONYMOUS_BYTES = 160 * MB  # docs/limits.md
+ANONYMOUS_BYTES = 160 * MB  # docs/internals/limits.md
 USER_BYTES = 1024 * MB
 REFLECTION = POST + HTTP + field(b":path", b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo") + GRPC
 CLOSED_WINDOWS = frame(SETTINGS, struct.pack(">HI", 4, 0))
@@ -128,7 +128,7 @@ def connections(connection, token, name):
 
 def has_absorbed(connection, token, accepted):
     """A connect returns once the kernel has queued it, so the flood outlasts the attacker's last call. While it
-    outruns eviction, a new connection from the attacker's own address may be rejected (docs/limits.md)."""
+    outruns eviction, a new connection from the attacker's own address may be rejected (docs/internals/limits.md)."""
     limit = connections(connection, token, "max")
     return (connections(connection, token, "accepted_total") >= accepted
             and connections(connection, token, "open") <= limit - limit // 16)

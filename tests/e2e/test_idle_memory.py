@@ -1,5 +1,5 @@
 """Whatever a client has done with a stream or a connection, once it is idle it holds no more memory than is
-charged, plus the overhead stated in docs/limits.md. Add a workload here for each new kind of per-client
+charged, plus the overhead stated in docs/internals/limits.md. Add a workload here for each new kind of per-client
 state."""
 
 import contextlib

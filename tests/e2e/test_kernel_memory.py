@@ -1,5 +1,5 @@
 """The kernel memory that anonymous clients can make a member hold is bounded, and is released with the connection
-(docs/limits.md, "Kernel memory")."""
+(docs/internals/limits.md, "Kernel memory")."""
 
 import base64
 import contextlib

@@ -1,4 +1,4 @@
-"""Long reads leave threads for other callers, and stop when their caller loses access (docs/limits.md,
+"""Long reads leave threads for other callers, and stop when their caller loses access (docs/internals/limits.md,
 "Threads"). The attackers' reads would run for minutes, so no test depends on their speed."""
 
 import contextlib

@@ -1,4 +1,4 @@
-"""Every write that a user causes is throttled and audited as that user's (docs/limits.md, "When space is short")."""
+"""Every write that a user causes is throttled and audited as that user's (docs/internals/limits.md, "When space is short")."""
 
 import contextlib
 import signal

@@ -1,4 +1,4 @@
-##@ Benchmarks (docs/performance.md)
+##@ Benchmarks (docs/internals/benchmarks.md)
 
 .PHONY: bench bench-compare perf-check measure scalability full-size large-data
 
