@@ -2,7 +2,7 @@
  *
  * Thread:   that of the repository handle; blocking.
  * Bounds:   memory for one object. Each kind has a size limit, which is checked before the object
- *           is read; a larger one counts as damaged (docs/limits.md).
+ *           is read; a larger one counts as damaged (docs/internals/limits.md).
  * Errors:   a fetch_err, with a message in `error` that names the object. */
 #ifndef SERVER_BACKUP_FORMAT_FETCH_H
 #define SERVER_BACKUP_FORMAT_FETCH_H

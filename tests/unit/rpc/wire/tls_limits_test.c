@@ -11,7 +11,7 @@
 #include "rpc/wire/tls.h"
 #include "rpc/wire/tls_limits.h"
 
-/* The values documented in docs/limits.md. */
+/* The values documented in docs/internals/limits.md. */
 enum { OPEN_BYTES = 56 << 10, UNFINISHED_BYTES = 256 << 10, STEP_BYTES = 2 << 20 };
 
 /* ---- a counting allocator ---- */
