@@ -60,6 +60,7 @@ static void run(struct slice input)
     size_t size;
     if (container_header_read(file, NULL, 0, &header, &size) == CONTAINER_OK)
         free(header);
+    IGNORE(container_authenticate(file) != CONTAINER_OK, "any");
     const struct container_source source = { file.size, read_from, &file };
     const struct container_keys keys = { &identity, 1, NULL, 0 };
     struct container_reader *reader;

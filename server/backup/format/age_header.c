@@ -64,12 +64,16 @@ static bool payload_key_make(const uint8_t file_key[FILE_KEY_BYTES],
                 ret_key->key);
 }
 
-static bool hmac_make(const uint8_t file_key[FILE_KEY_BYTES], struct slice text,
+static bool mac_key_make(const uint8_t file_key[FILE_KEY_BYTES], struct age_payload_key *ret_key)
+{
+    return hkdf(slice_of(file_key, FILE_KEY_BYTES), slice_of(NULL, 0), "header", ret_key->mac_key);
+}
+
+static bool hmac_make(const struct age_payload_key *key, struct slice text,
                       uint8_t ret_hmac[HMAC_BYTES])
 {
-    uint8_t key[32];
-    return hkdf(slice_of(file_key, FILE_KEY_BYTES), slice_of(NULL, 0), "header", key) &&
-           HMAC(EVP_sha256(), key, sizeof key, text.data, text.size, ret_hmac, NULL) != NULL;
+    return HMAC(EVP_sha256(), key->mac_key, sizeof key->mac_key, text.data, text.size, ret_hmac,
+                NULL) != NULL;
 }
 
 /* Also fails if the other key is a low-order point, which yields an all-zero secret. */
@@ -183,12 +187,29 @@ static bool recipient_print(FILE *out, const struct age_recipient *recipient,
     return true;
 }
 
+/* `text` is the memory of `out`. */
+static bool end_print(FILE *out, char *const *text, const struct age_stanza *custom,
+                      const struct age_payload_key *key)
+{
+    uint8_t hmac[HMAC_BYTES];
+    char hmac_text[KEY_TEXT_BYTES];
+    if (custom->type != NULL) {
+        fprintf(out, STANZA_BEGINS "%s\n", custom->type);
+        body_print(out, custom->bytes);
+    }
+    fprintf(out, HMAC_BEGINS);
+    if (fflush(out) != 0 || !hmac_make(key, slice_of_text(*text), hmac))
+        return false;
+    base64_encode(slice_of(hmac, sizeof hmac), hmac_text);
+    fprintf(out, " %s\n", hmac_text);
+    return true;
+}
+
 static bool header_print(FILE *out, char *const *text, const struct age_recipient *recipients,
                          size_t recipient_count, const struct age_stanza *custom,
                          struct age_payload_key *ret_key)
 {
-    uint8_t file_key[FILE_KEY_BYTES], nonce[AGE_NONCE_BYTES], hmac[HMAC_BYTES];
-    char hmac_text[KEY_TEXT_BYTES];
+    uint8_t file_key[FILE_KEY_BYTES], nonce[AGE_NONCE_BYTES];
     if (RAND_priv_bytes(file_key, sizeof file_key) != 1 || RAND_bytes(nonce, sizeof nonce) != 1)
         return false;
     fprintf(out, VERSION_LINE);
@@ -196,15 +217,8 @@ static bool header_print(FILE *out, char *const *text, const struct age_recipien
         if (!recipient_print(out, &recipients[i], file_key))
             return false;
     }
-    if (custom->type != NULL) {
-        fprintf(out, STANZA_BEGINS "%s\n", custom->type);
-        body_print(out, custom->bytes);
-    }
-    fprintf(out, HMAC_BEGINS);
-    if (fflush(out) != 0 || !hmac_make(file_key, slice_of_text(*text), hmac))
+    if (!mac_key_make(file_key, ret_key) || !end_print(out, text, custom, ret_key))
         return false;
-    base64_encode(slice_of(hmac, sizeof hmac), hmac_text);
-    fprintf(out, " %s\n", hmac_text);
     fwrite(nonce, 1, sizeof nonce, out);
     return payload_key_make(file_key, nonce, ret_key);
 }
@@ -411,7 +425,7 @@ enum age_err age_header_open(struct slice bytes, const struct age_identity *iden
         return AGE_E_SYNTAX;
     if (err == AGE_E_NO_KEY)
         return err;
-    if (!hmac_make(file_key, text, expected))
+    if (!mac_key_make(file_key, ret_key) || !hmac_make(ret_key, text, expected))
         return AGE_E_FAILED;
     if (memcmp(hmac, expected, HMAC_BYTES) != 0)
         return AGE_E_MAC;
@@ -443,4 +457,56 @@ enum age_err age_header_find(struct slice bytes, const char *type, uint8_t **ret
     *ret_body = custom.data;
     *ret_size = custom.size;
     return AGE_OK;
+}
+
+/* ---- a stanza that depends on the payload ---- */
+
+enum age_err age_header_split(struct slice file, const char *type, struct slice *ret_stanzas,
+                              struct slice *ret_payload)
+{
+    struct reader r = { .bytes = file };
+    struct stanza stanza;
+    struct slice text;
+    uint8_t hmac[LINE_BYTES];
+    enum age_err err = version_read(&r);
+    size_t end = r.at;
+    while (err == AGE_OK) {
+        size_t begins = r.at;
+        err = stanza_next(&r, &stanza);
+        if (stanza.type.size == 0)
+            break;
+        end = type_is(&stanza, type) && stanza.argument.size == 0 ? begins : r.at;
+    }
+    if (err != AGE_OK)
+        return err;
+    if (!hmac_read(&r, &text, hmac))
+        return AGE_E_SYNTAX;
+    *ret_stanzas = slice_of(file.data, end);
+    *ret_payload = slice_of(file.data + r.at, file.size - r.at);
+    return AGE_OK;
+}
+
+enum age_err age_header_append(struct buffer *file, const struct age_stanza *custom,
+                               const struct age_payload_key *key)
+{
+    struct slice stanzas, payload;
+    enum age_err err = age_header_split(buffer_slice(file), custom->type, &stanzas, &payload);
+    if (err != AGE_OK)
+        return err;
+    char *text = NULL;
+    size_t size = 0, old_size = file->size - payload.size;
+    FILE *out = open_memstream(&text, &size);
+    if (out == NULL)
+        return AGE_E_FAILED;
+    fwrite(stanzas.data, 1, stanzas.size, out);
+    bool ok = end_print(out, &text, custom, key) && !ferror(out);
+    /* Grows the file by the size of the stanza. The added bytes are overwritten below. */
+    ok = fclose(out) == 0 && ok && size > old_size &&
+         buffer_add(file, slice_of(text, size - old_size));
+    if (ok) {
+        memmove(file->data + size, file->data + old_size, payload.size);
+        memcpy(file->data, text, size);
+    }
+    free(text);
+    return ok ? AGE_OK : AGE_E_FAILED;
 }

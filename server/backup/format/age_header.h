@@ -9,6 +9,7 @@
 #define SERVER_BACKUP_FORMAT_AGE_HEADER_H
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "server/backup/format/age_key.h"
 
 enum age_err {
@@ -28,6 +29,7 @@ enum { AGE_NONCE_BYTES = 16 }; /* between the header and the first chunk */
 /* Encrypts the chunks of one file (age_stream.h). */
 struct age_payload_key {
     uint8_t key[32];
+    uint8_t mac_key[32]; /* of the header, for age_header_append */
 };
 
 struct age_stanza {
@@ -51,5 +53,14 @@ enum age_err age_header_open(struct slice bytes, const struct age_identity *iden
  * AGE_E_SYNTAX if there is no such stanza. */
 enum age_err age_header_find(struct slice bytes, const char *type, uint8_t **ret_body,
                              size_t *ret_size) MUST_USE;
+
+/* Adds a stanza at the end of the header in `file`, and updates the header's MAC. */
+enum age_err age_header_append(struct buffer *file, const struct age_stanza *custom,
+                               const struct age_payload_key *key) MUST_USE;
+
+/* Finds the parts of a file that age_header_append leaves unchanged: the header without its MAC,
+ * and without its last stanza if that has this type, and everything after the header. */
+enum age_err age_header_split(struct slice file, const char *type, struct slice *ret_stanzas,
+                              struct slice *ret_payload) MUST_USE;
 
 #endif

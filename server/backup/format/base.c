@@ -32,6 +32,26 @@ bool base_rows_pack(const struct backup_keys *keys, const struct base *base, uin
     return object_pack(keys, &head, &chunks, 1, ret_bytes, ret_size);
 }
 
+static bool rows_match(const Holdfastpb__ArchiveRows *m, const struct base *base, uint32_t number)
+{
+    return m->cluster_id == base->timeline.cluster_id &&
+           strcmp(m->timeline, base->timeline.name) == 0 && m->snapshot_id == base->snapshot_id &&
+           m->number == number;
+}
+
+enum container_err base_rows_authenticate(const struct backup_keys *keys, struct slice bytes,
+                                          const struct base *base, uint32_t number)
+{
+    Holdfastpb__ArchiveObject *head;
+    enum container_err err =
+        object_header(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_ROWS, &head);
+    if (err != CONTAINER_OK)
+        return err;
+    bool matches = rows_match(head->rows, base, number);
+    object_header_free(head);
+    return matches ? container_authenticate(bytes) : CONTAINER_E_MISMATCH;
+}
+
 enum container_err base_rows_unpack(const struct backup_keys *keys, struct slice bytes,
                                     const struct base *base, uint32_t number, uint8_t **ret_chunks,
                                     size_t *ret_size)
@@ -41,10 +61,7 @@ enum container_err base_rows_unpack(const struct backup_keys *keys, struct slice
                                            OBJECT_CONTENT_BYTES_MAX, &head, ret_chunks, ret_size);
     if (err != CONTAINER_OK)
         return err;
-    const Holdfastpb__ArchiveRows *m = head->rows;
-    bool matches = m->cluster_id == base->timeline.cluster_id &&
-                   strcmp(m->timeline, base->timeline.name) == 0 &&
-                   m->snapshot_id == base->snapshot_id && m->number == number;
+    bool matches = rows_match(head->rows, base, number);
     object_header_free(head);
     if (!matches)
         free(*ret_chunks);

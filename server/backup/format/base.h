@@ -46,4 +46,8 @@ enum container_err base_rows_unpack(const struct backup_keys *keys, struct slice
                                     const struct base *base, uint32_t number, uint8_t **ret_chunks,
                                     size_t *ret_size) MUST_USE;
 
+/* Checks the same without decrypting the file (container_authenticate). */
+enum container_err base_rows_authenticate(const struct backup_keys *keys, struct slice bytes,
+                                          const struct base *base, uint32_t number) MUST_USE;
+
 #endif

@@ -101,6 +101,15 @@ enum container_err bundle_peek(const struct backup_keys *keys, struct slice file
     return parts_read(keys, file, header_read, ret_all, NULL);
 }
 
+enum container_err bundle_authenticate(struct slice file)
+{
+    struct slice part;
+    enum container_err err = CONTAINER_OK;
+    while (err == CONTAINER_OK && tar_next(&file, &part) == TAR_FILE)
+        err = container_authenticate(part);
+    return err;
+}
+
 static enum container_err entries_read(const struct backup_keys *keys, struct slice part,
                                        struct segment *ret_segment, struct buffer *entries)
 {

@@ -40,6 +40,9 @@ bool bundle_has(struct slice file, struct slice object);
 enum container_err bundle_peek(const struct backup_keys *keys, struct slice file,
                                struct segment *ret_all) MUST_USE;
 
+/* Applies container_authenticate to each segment of a bundle that bundle_peek has accepted. */
+enum container_err bundle_authenticate(struct slice file) MUST_USE;
+
 /* Reads the entries of all segments. The caller frees *ret_entries. */
 enum container_err bundle_unpack(const struct backup_keys *keys, struct slice file,
                                  struct segment *ret_all, uint8_t **ret_entries, size_t *ret_size)

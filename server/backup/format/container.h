@@ -13,6 +13,7 @@
 #ifndef SERVER_BACKUP_FORMAT_CONTAINER_H
 #define SERVER_BACKUP_FORMAT_CONTAINER_H
 
+#include "base/buffer.h"
 #include "base/error.h"
 #include "server/backup/format/age_key.h"
 #include "server/backup/format/signature.h"
@@ -63,6 +64,11 @@ enum container_err container_write(struct container_writer *writer, struct slice
 
 /* Writes the rest of the file, which is invalid until then. */
 enum container_err container_writer_end(struct container_writer *writer) MUST_USE;
+
+/* Adds the signature that container_authenticate needs. `file` holds all that the writer wrote up
+ * to its end. Has no effect unless the file is signed and encrypted, and has content. */
+enum container_err container_writer_sign_ciphertext(const struct container_writer *writer,
+                                                    struct buffer *file) MUST_USE;
 void container_writer_close(struct container_writer *writer); /* accepts NULL */
 
 /* ---- reading ---- */
@@ -105,5 +111,10 @@ enum container_err container_header_read(struct slice prefix, const struct signe
 
 /* Whether the same bytes hold a header with a valid signature from any signer. */
 bool container_is_signed(struct slice prefix);
+
+/* Checks without decrypting that a whole file is as the signer of its header wrote it, except for
+ * the 32 bytes of age's header MAC. container_header_read tells whether that signer is trusted.
+ * Returns CONTAINER_E_NO_KEY if the ciphertext has no signature. */
+enum container_err container_authenticate(struct slice file) MUST_USE;
 
 #endif

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "server/backup/format/age_header.h"
 
 enum { SKIPPABLE = 0x184D2A50, CONTAINER_FORMAT = 2, MAGIC_BYTES = 8 };
 
@@ -200,4 +201,21 @@ enum container_err container_index_decode(struct slice index, struct slice pream
             return CONTAINER_E_DAMAGED;
     }
     return signed_check(signer, SIGNATURE_OF_CONTENT, hash, end + END_AT_SIGNATURE);
+}
+
+/* ---- the ciphertext ---- */
+
+enum container_err container_ciphertext_hash(struct slice file,
+                                             uint8_t ret_hash[SIGNATURE_HASH_BYTES])
+{
+    struct slice stanzas, payload;
+    if (age_header_split(file, CONTAINER_SIGNATURE_STANZA_TYPE, &stanzas, &payload) != AGE_OK)
+        return CONTAINER_E_DAMAGED;
+    EVP_MD_CTX *context = EVP_MD_CTX_new();
+    bool ok = context != NULL && EVP_DigestInit_ex(context, EVP_sha256(), NULL) == 1 &&
+              EVP_DigestUpdate(context, stanzas.data, stanzas.size) == 1 &&
+              EVP_DigestUpdate(context, payload.data, payload.size) == 1 &&
+              EVP_DigestFinal_ex(context, ret_hash, NULL) == 1;
+    EVP_MD_CTX_free(context);
+    return ok ? CONTAINER_OK : CONTAINER_E_NOMEM;
 }

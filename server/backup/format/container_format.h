@@ -16,7 +16,9 @@
  * In an unsigned file, the signer and the signatures are zeros.
  *
  * An encrypted file is an age file (age_header.h) with a copy of the preamble in a custom stanza,
- * so that the header can be read without a key. */
+ * so that the header can be read without a key. The index is encrypted, so a signed file with
+ * content has a second custom stanza, for readers that cannot decrypt. It comes last, and holds a
+ * signature (64) of the whole file except itself and age's header MAC, which depends on it. */
 #ifndef SERVER_BACKUP_FORMAT_CONTAINER_FORMAT_H
 #define SERVER_BACKUP_FORMAT_CONTAINER_FORMAT_H
 
@@ -31,7 +33,8 @@ enum {
     CONTAINER_FRAMES_MAX = (int)(CONTAINER_CONTENT_BYTES_MAX / CONTAINER_FRAME_BYTES),
 };
 
-#define CONTAINER_STANZA_TYPE "holdfast"
+#define CONTAINER_STANZA_TYPE           "holdfast"
+#define CONTAINER_SIGNATURE_STANZA_TYPE "holdfast-signature"
 
 struct container_frame {
     uint32_t file_bytes;
@@ -67,5 +70,9 @@ enum container_err container_index_decode(struct slice index, struct slice pream
                                           const struct signer *signer,
                                           struct container_frame *ret_frames, size_t frame_count)
     MUST_USE;
+
+/* Hashes what the signature stanza of an encrypted file covers, whether or not it has one yet. */
+enum container_err container_ciphertext_hash(struct slice file,
+                                             uint8_t ret_hash[SIGNATURE_HASH_BYTES]) MUST_USE;
 
 #endif

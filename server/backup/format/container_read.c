@@ -363,3 +363,26 @@ enum container_err container_header_read(struct slice prefix, const struct signe
     free(stanza);
     return err;
 }
+
+/* ---- verifying without a decryption key ---- */
+
+enum container_err container_authenticate(struct slice file)
+{
+    uint8_t *stanza, hash[SIGNATURE_HASH_BYTES];
+    size_t size;
+    struct slice header;
+    struct signer signer;
+    enum container_err err = header_find(file, &stanza, &header, &signer);
+    free(stanza);
+    if (err == CONTAINER_OK)
+        err = container_ciphertext_hash(file, hash);
+    if (err != CONTAINER_OK)
+        return err;
+    enum age_err found = age_header_find(file, CONTAINER_SIGNATURE_STANZA_TYPE, &stanza, &size);
+    if (found != AGE_OK)
+        return found == AGE_E_SYNTAX ? CONTAINER_E_NO_KEY : err_of(found);
+    bool ok =
+        size == SIGNATURE_BYTES && signature_check(&signer, SIGNATURE_OF_CIPHERTEXT, hash, stanza);
+    free(stanza);
+    return ok ? CONTAINER_OK : CONTAINER_E_DAMAGED;
+}

@@ -25,6 +25,7 @@ struct container_writer {
     size_t frame_capacity;
     /* Only for an encrypted file. A chunk is written when the next one starts, because the last
      * chunk must be flagged. */
+    struct age_payload_key key;
     struct age_stream *stream;
     struct age_chunk chunk;
     struct buffer plain; /* in plain_storage */
@@ -80,15 +81,14 @@ static enum container_err encryption_begin(struct container_writer *w,
                                            const struct container_writer_options *options)
 {
     const struct age_stanza stanza = { .type = CONTAINER_STANZA_TYPE, .bytes = w->preamble };
-    struct age_payload_key key;
     uint8_t *header;
     size_t size;
     if (age_header_make(options->recipients, options->recipient_count, &stanza, &header, &size,
-                        &key) != AGE_OK)
+                        &w->key) != AGE_OK)
         return CONTAINER_E_NOMEM;
     enum container_err err = emit(w, slice_of(header, size));
     free(header);
-    w->stream = age_stream_open(&key);
+    w->stream = age_stream_open(&w->key);
     return err == CONTAINER_OK && w->stream == NULL ? CONTAINER_E_NOMEM : err;
 }
 
@@ -137,6 +137,7 @@ void container_writer_close(struct container_writer *w)
     free(w->compressed);
     free(w->frames);
     explicit_bzero(&w->signing_key, sizeof w->signing_key);
+    explicit_bzero(&w->key, sizeof w->key);
     free(w);
 }
 
@@ -200,4 +201,18 @@ enum container_err container_writer_end(struct container_writer *w)
         return err;
     w->chunk.is_last = true;
     return chunk_emit(w);
+}
+
+enum container_err container_writer_sign_ciphertext(const struct container_writer *w,
+                                                    struct buffer *file)
+{
+    uint8_t hash[SIGNATURE_HASH_BYTES], signature[SIGNATURE_BYTES];
+    if (w->stream == NULL || !w->is_signed || w->frame_count == 0)
+        return CONTAINER_OK;
+    if (container_ciphertext_hash(buffer_slice(file), hash) != CONTAINER_OK ||
+        !signature_make(&w->signing_key, SIGNATURE_OF_CIPHERTEXT, hash, signature))
+        return CONTAINER_E_NOMEM;
+    const struct age_stanza stanza = { .type = CONTAINER_SIGNATURE_STANZA_TYPE,
+                                       .bytes = slice_of(signature, sizeof signature) };
+    return age_header_append(file, &stanza, &w->key) == AGE_OK ? CONTAINER_OK : CONTAINER_E_NOMEM;
 }

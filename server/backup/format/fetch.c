@@ -377,3 +377,34 @@ enum fetch_err fetch_base_rows(struct repository *r, const struct base *base, ui
     free(bytes);
     return err_report(name.text, err, error);
 }
+
+enum fetch_err fetch_log_authenticate(struct repository *r, const struct timeline_id *timeline,
+                                      struct path_log log, struct segment *ret_segment,
+                                      struct error *error)
+{
+    uint8_t *bytes;
+    size_t size;
+    enum fetch_err failed = log_file_get(r, timeline, log, ret_segment, &bytes, &size, error);
+    if (failed != FETCH_OK)
+        return failed;
+    struct slice file = slice_of(bytes, size);
+    enum container_err err =
+        log.last_index == 0 ? container_authenticate(file) : bundle_authenticate(file);
+    free(bytes);
+    return err_report(path_log(timeline, log).text, err, error);
+}
+
+enum fetch_err fetch_base_rows_authenticate(struct repository *r, const struct base *base,
+                                            uint32_t number, struct error *error)
+{
+    uint8_t *bytes;
+    size_t size;
+    struct object_path name = base_file_name(base, number);
+    enum fetch_err failed = object_get(r, name.text, rows_bytes_max(base), &bytes, &size, error);
+    if (failed != FETCH_OK)
+        return failed;
+    enum container_err err =
+        base_rows_authenticate(repository_keys(r), slice_of(bytes, size), base, number);
+    free(bytes);
+    return err_report(name.text, err, error);
+}

@@ -79,4 +79,11 @@ enum fetch_err fetch_base_rows(struct repository *r, const struct base *base, ui
                                uint8_t **ret_chunks, size_t *ret_size, struct error *error)
     MUST_USE;
 
+/* These read a whole encrypted file, and verify its signatures without decrypting it. */
+enum fetch_err fetch_log_authenticate(struct repository *r, const struct timeline_id *timeline,
+                                      struct path_log log, struct segment *ret_segment,
+                                      struct error *error) MUST_USE;
+enum fetch_err fetch_base_rows_authenticate(struct repository *r, const struct base *base,
+                                            uint32_t number, struct error *error) MUST_USE;
+
 #endif

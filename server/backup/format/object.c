@@ -21,7 +21,8 @@ static bool content_write(const struct container_writer_options *options, const 
     bool ok = true;
     for (size_t i = 0; i < part_count && ok; i++)
         ok = container_write(writer, parts[i]) == CONTAINER_OK;
-    ok = ok && container_writer_end(writer) == CONTAINER_OK;
+    ok = ok && container_writer_end(writer) == CONTAINER_OK &&
+         container_writer_sign_ciphertext(writer, options->owner) == CONTAINER_OK;
     container_writer_close(writer);
     return ok;
 }

@@ -28,6 +28,7 @@ enum signature_use {
     SIGNATURE_OF_HEADER = 1,
     SIGNATURE_OF_CONTENT = 2,
     SIGNATURE_OF_REPOSITORY = 3,
+    SIGNATURE_OF_CIPHERTEXT = 4,
 };
 
 /* Signs a SHA-256 hash. */

@@ -1,7 +1,7 @@
 /* verification.h: verification records, which show when a backup was last verified successfully.
  *
- * Members cannot decrypt what they archive. These records show them that the operator still has the
- * recovery key, and an alert fires when the newest one gets old. A record is named after its time.
+ * An alert fires when the newest one gets old. Members verify without decrypting, so only a drill's
+ * record shows that the operator still has the recovery key. A record is named after its time.
  * That of a drill also contains the restore duration. Pruning (prune.h) keeps only the newest
  * record and the newest drill.
  *

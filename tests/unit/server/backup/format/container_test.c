@@ -225,6 +225,43 @@ Test(container, slow_every_bit_flip_is_rejected)
     }
 }
 
+static bool buffer_write(void *owner, struct slice bytes)
+{
+    return buffer_add(owner, bytes);
+}
+
+Test(container, a_signed_ciphertext_is_verified_without_a_key)
+{
+    enum { MAC_CHARS = 43 };
+    struct slice content = slice_of_text("content");
+    struct buffer b = buffer_growable(BUFFER_UNCAPPED);
+    struct container_writer *writer;
+    const struct container_writer_options options = { .header = content,
+                                                      .recipients = recipients,
+                                                      .recipient_count = 1,
+                                                      .signing_key = &signing_key,
+                                                      .write = buffer_write,
+                                                      .owner = &b };
+    cr_assert_eq(container_writer_open(&writer, &options), CONTAINER_OK);
+    cr_assert_eq(container_write(writer, content), CONTAINER_OK);
+    cr_assert_eq(container_writer_end(writer), CONTAINER_OK);
+    cr_assert_eq(container_authenticate(buffer_slice(&b)), CONTAINER_E_NO_KEY);
+    cr_assert_eq(container_writer_sign_ciphertext(writer, &b), CONTAINER_OK);
+    container_writer_close(writer);
+    cr_assert_eq(container_authenticate(buffer_slice(&b)), CONTAINER_OK);
+    const struct file file = { .bytes = b.data, .size = b.size };
+    cr_assert_eq(read_all(&file, &all_keys, content), CONTAINER_OK);
+    size_t mac_at = (size_t)((uint8_t *)memmem(b.data, b.size, "\n--- ", 5) - b.data) + 5;
+    for (size_t i = 0; i < b.size; i++) {
+        cr_assert_neq(container_authenticate(slice_of(b.data, i)), CONTAINER_OK, "%zu bytes", i);
+        b.data[i] ^= 1;
+        if (i < mac_at || i >= mac_at + MAC_CHARS)
+            cr_assert_neq(container_authenticate(buffer_slice(&b)), CONTAINER_OK, "byte %zu", i);
+        b.data[i] ^= 1;
+    }
+    buffer_done(&b);
+}
+
 Test(container, slow_truncated_and_extended_files_are_rejected)
 {
     size_t size = 2 * CONTAINER_FRAME_BYTES;
