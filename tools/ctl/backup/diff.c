@@ -3,7 +3,7 @@
 
 #include "base/arena.h"
 #include "tools/ctl/backup/change.h"
-#include "tools/ctl/backup/source.h"
+#include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/kubernetes/value.h"
@@ -159,15 +159,15 @@ static bool compare(struct diff *d, struct replay *replay, int64_t from, int64_t
     return true;
 }
 
-static bool targets_read(const struct ctl *ctl, struct recovery_target *ret_from,
+static bool targets_read(struct source *s, struct recovery_target *ret_from,
                          struct recovery_target *ret_to, struct ctl_error *ret_error)
 {
-    if (!source_recovery_target(ctl_argument(ctl, 0), ret_from, ret_error) ||
-        !source_recovery_target(ctl_argument(ctl, 1), ret_to, ret_error))
+    if (!target_parse(s, ctl_argument(s->ctl, 0), ret_from, ret_error) ||
+        !target_parse(s, ctl_argument(s->ctl, 1), ret_to, ret_error))
         return false;
     bool is_swapped = ret_from->kind == RECOVERY_TARGET_LATEST ||
-                      (ret_from->kind == ret_to->kind && (ret_from->revision > ret_to->revision ||
-                                                          ret_from->wall_ms > ret_to->wall_ms));
+                      (ret_to->revision > 0 && ret_from->revision > ret_to->revision) ||
+                      (ret_from->kind == ret_to->kind && ret_from->wall_ms > ret_to->wall_ms);
     return !is_swapped ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "specify the earlier recovery target first");
 }
@@ -185,7 +185,7 @@ static bool run(struct source *s, struct output *o, struct ctl_error *ret_error)
                       .prefix = ctl->args.arguments[2],
                       .shows_values = ctl_flag_bool(&ctl->args, &change_values_flag),
                       .shows_secrets = ctl_flag_bool(&ctl->args, &change_secrets_flag) };
-    if (!targets_read(ctl, &from, &to, ret_error))
+    if (!targets_read(s, &from, &to, ret_error))
         return false;
     if (!plan_make(&s->catalog, &from, &plan, &s->error) ||
         !plan_make(&s->catalog, &to, &last, &s->error) ||
@@ -211,7 +211,8 @@ static enum ctl_exit diff_run(struct ctl *ctl)
     struct output o = output_begin(ctl);
     bool ok = ctl->args.argument_count == 2 || ctl->args.argument_count == 3 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
-                       "diff takes two recovery targets (a time, a revision or \"latest\") and an "
+                       "diff takes two recovery targets (a time, a revision, a restore point or "
+                       "\"latest\") and an "
                        "optional prefix");
     ok = ok && source_open(&s, ctl, &error) && run(&s, &o, &error);
     source_close(&s);
@@ -222,7 +223,7 @@ const struct ctl_command ctl_diff_command = {
     .name = "diff",
     .arguments = "<from> <to> [prefix] --repository <URL>",
     .summary = "Lists the keys that differ between two points in time in the archive",
-    .details = "<from> and <to> are recovery targets: a time, a revision or \"latest\".",
+    .details = "<from> and <to> are each a time, a revision, a restore point or \"latest\".",
     .examples = "holdfastctl diff \"1h ago\" latest app/ --repository file:///srv/backup",
     .has_json = true,
     .run = diff_run,

@@ -45,6 +45,24 @@ static bool restore_point_find(struct source *s, const char *name,
     return true;
 }
 
+bool target_parse(struct source *s, const char *text, struct recovery_target *ret_target,
+                  struct ctl_error *ret_error)
+{
+    const struct timeline_id timeline = s->catalog.timeline.id;
+    if (source_recovery_target(text, ret_target, ret_error))
+        return true;
+    if (text[0] == '\0' || strpbrk(text, " :/") != NULL)
+        return false; /* not a name */
+    const struct ctl_error invalid = *ret_error;
+    if (!restore_point_find(s, text, ret_target, ret_error))
+        return ctl_fail(ret_error, invalid.code, "%.300s; %.600s", invalid.cause.message,
+                        s->error.message);
+    return strcmp(timeline.name, s->catalog.timeline.id.name) == 0 ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "restore point %s is on an earlier timeline: pass --timeline %s", text,
+                    s->catalog.timeline.id.name);
+}
+
 static bool recovery_target_choose(struct source *s, struct recovery_target *ret_target,
                                    struct ctl_error *ret_error)
 {

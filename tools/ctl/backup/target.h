@@ -22,4 +22,8 @@ bool target_plan(struct source *s, target_default_fn *by_default, struct plan *r
 /* Returns true if any flag specifies a recovery target. */
 bool target_is_given(const struct ctl *ctl);
 
+/* Parses a time, a revision, "latest", or the name of a restore point on the open timeline. */
+bool target_parse(struct source *s, const char *text, struct recovery_target *ret_target,
+                  struct ctl_error *ret_error) MUST_USE;
+
 #endif

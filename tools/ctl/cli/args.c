@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "tools/ctl/cli/global_flags.h"
 
 enum { TYPO_DISTANCE_MAX = 2, FLAG_COUNT_MAX = 512 /* the sum over all commands */ };
@@ -159,6 +160,9 @@ static bool value_set(struct ctl_args *args, const struct flag *flag, struct sli
 
 static bool flag_unknown(const struct flag_set *set, struct slice name, struct ctl_error *ret_error)
 {
+    if (slice_is_text(name, "version"))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "unknown flag: --version\n\nDid you mean this?\n\tholdfastctl version");
     const struct flag *nearest = flags_nearest(set, name, TYPO_DISTANCE_MAX);
     int size = name.size < FLAG_NAME_BYTES_MAX ? (int)name.size : FLAG_NAME_BYTES_MAX;
     return ctl_fail(ret_error, CTL_EXIT_ERROR, "unknown flag: --%.*s%s%s", size,
@@ -185,35 +189,66 @@ static size_t command_match(const struct ctl_command *command, const struct slic
     }
 }
 
-static bool command_is_group(const struct ctl_command *const *commands, struct slice word)
+/* Returns the first command of the group with this name, or NULL. */
+static const struct ctl_command *group_find(const struct ctl_command *const *commands,
+                                            struct slice word)
 {
     for (; *commands != NULL; commands++) {
         const char *name = (*commands)->name;
         size_t size = strcspn(name, " ");
         if (name[size] == ' ' && slice_equal(word, slice_of(name, size)))
-            return true;
+            break;
     }
-    return false;
+    return *commands;
 }
 
-static bool command_unknown(const struct ctl_command *const *commands, struct slice word,
-                            struct ctl_error *ret_error)
+/* Returns 0 if `typed` is the command's second word, or what other tools call the command. */
+static unsigned command_distance(const char *name, const char *typed)
 {
-    const char *nearest = NULL;
-    unsigned best = TYPO_DISTANCE_MAX + 1;
-    char typed[FLAG_NAME_BYTES_MAX];
-    IGNORE(snprintf(typed, sizeof typed, "%.60s", (const char *)word.data) < 0, "display only");
+    static const struct {
+        const char *typed;
+        const char *name;
+    } synonyms[] = {
+        { "status", "doctor" },
+        { "health", "doctor" },
+        { "failover", "standby promote" },
+        { "failover", "standby switch" },
+        { "failback", "standby switch" },
+        { "switchover", "standby switch" },
+    };
+    for (size_t i = 0; i < sizeof synonyms / sizeof synonyms[0]; i++)
+        if (strcmp(typed, synonyms[i].typed) == 0 && strcmp(name, synonyms[i].name) == 0)
+            return 0;
+    const char *space = strchr(name, ' ');
+    if (space != NULL && strcmp(space + 1, typed) == 0)
+        return 0;
+    return flag_name_distance(slice_of_text(typed), slice_of_text(name));
+}
+
+/* Suggests the commands that are closest to the one or two words. */
+static bool command_unknown(const struct ctl_command *const *commands, const struct slice *words,
+                            size_t count, struct ctl_error *ret_error)
+{
+    unsigned best = TYPO_DISTANCE_MAX;
+    char typed[2 * FLAG_NAME_BYTES_MAX];
+    uint8_t storage[512];
+    struct buffer nearest = buffer_fixed(storage, sizeof storage);
+    IGNORE(snprintf(typed, sizeof typed, "%.60s%s%.60s", (const char *)words[0].data,
+                    count > 1 ? " " : "", count > 1 ? (const char *)words[1].data : "") < 0,
+           "display only");
     for (; *commands != NULL; commands++) {
-        const struct ctl_command *c = *commands;
-        unsigned distance = flag_name_distance(slice_of_text(typed), slice_of_text(c->name));
-        if (distance < best) {
-            best = distance;
-            nearest = c->name;
-        }
+        unsigned distance = command_distance((*commands)->name, typed);
+        if (distance > best)
+            continue;
+        if (distance < best)
+            buffer_truncate(&nearest, 0);
+        best = distance;
+        buffer_add(&nearest, slice_of_text("\n\t"));
+        buffer_add(&nearest, slice_of_text((*commands)->name));
     }
-    return ctl_fail(ret_error, CTL_EXIT_ERROR, "unknown command \"%s\" for \"holdfastctl\"%s%s",
-                    typed, nearest == NULL ? "" : "\n\nDid you mean this?\n\t",
-                    nearest == NULL ? "" : nearest);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "unknown command \"%s\" for \"holdfastctl\"%s%.*s",
+                    typed, nearest.size == 0 ? "" : "\n\nDid you mean this?", (int)nearest.size,
+                    (const char *)nearest.data);
 }
 
 /* Sets args->command from the first positional words. *ret_used is the number of words in its
@@ -241,11 +276,13 @@ static bool command_find(struct ctl_args *args, const struct ctl_command *const 
     if (candidates == 1)
         return true;
     args->command = NULL;
-    if (candidates == 0 && command_is_group(commands, words[0])) {
+    const struct ctl_command *group = group_find(commands, words[0]);
+    /* After an unknown word in one of its groups, etcdctl prints the help and succeeds. */
+    if (candidates == 0 && group != NULL && (word_count == 1 || group->is_etcd)) {
         args->group = words[0];
         return true;
     }
-    return command_unknown(commands, words[0], ret_error);
+    return command_unknown(commands, words, group != NULL && word_count > 1 ? 2 : 1, ret_error);
 }
 
 /* ---- the command line ---- */

@@ -141,6 +141,20 @@ Test(ctl_args, errors_identify_the_mistake)
         { "get a -q", "unknown shorthand flag: 'q' in -q", CTL_EXIT_ERROR },
         { "gett a", "unknown command \"gett\" for \"holdfastctl\"\n\nDid you mean this?\n\tget",
           CTL_EXIT_ERROR },
+        { "backup verfy",
+          "unknown command \"backup verfy\" for \"holdfastctl\"\n\nDid you mean this?\n\tbackup "
+          "verify",
+          CTL_EXIT_ERROR },
+        { "health",
+          "unknown command \"health\" for \"holdfastctl\"\n\nDid you mean "
+          "this?\n\tdoctor\n\tendpoint health",
+          CTL_EXIT_ERROR },
+        { "failover",
+          "unknown command \"failover\" for \"holdfastctl\"\n\nDid you mean this?\n\tstandby "
+          "switch\n\tstandby promote",
+          CTL_EXIT_ERROR },
+        { "--version", "unknown flag: --version\n\nDid you mean this?\n\tholdfastctl version",
+          CTL_EXIT_ERROR },
         { "bogus", "unknown command \"bogus\" for \"holdfastctl\"", CTL_EXIT_ERROR },
         { "get a --limit", "flag needs an argument: --limit", CTL_EXIT_ERROR },
         { "get a --limit x",
