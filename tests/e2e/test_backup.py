@@ -72,6 +72,42 @@ def test_verify_detects_tampering(saved, backup, tmp_path):
     assert f"{segment.name}: the file is damaged" in output and "Error: problems found in the backup" in output
 
 
+def test_the_sample_of_a_new_backup_tests_the_key(saved, backup, tmp_path):
+    assert "Replayed  1 base" in backup.ctl("backup", "verify", "--days=7", "--replay")
+    wrong = tmp_path / "wrong.key"
+    wrong.touch(0o600)
+    signer, other = re.sub("AGE-SECRET.*", "", backup.recovery.read_text()), run(["age-keygen"]).stdout.decode()
+    for text in (signer, signer + other, backup.members.read_text() + other):
+        wrong.write_text(text)
+        assert "Error: problems found" in backup.ctl("backup", "verify", "--days=7", keys=wrong, check=False)
+    assert len(list(backup.root.glob("*/*/verifications/*"))) == 1
+
+
+def test_members_verify_without_decrypting(saved, backup):
+    def verify(*flags, check=False):
+        return backup.ctl("backup", "verify", *flags, keys=backup.members, check=check)
+    output = verify(check=True)
+    assert "cannot decrypt the contents" in output and "Recoverable" not in output
+    assert "or omit --replay" in verify("--replay")
+    for path in (backup.segments()[-1], next(backup.root.glob("*/*/base/*/rows-*"))):
+        content = path.read_bytes()
+        path.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
+        assert f"{path.name}: the file is damaged" in verify("--days=7")
+        path.write_bytes(content)
+    assert len(list(backup.root.glob("*/*/verifications/*"))) == 1
+
+
+def test_diff_accepts_restore_points(saved, backup):
+    for name in ("before", "after"):
+        holdfastctl(saved.endpoints, "put", name, "x")
+        backup.ctl("backup", "mark", name, "--endpoints", saved.endpoints, keys=backup.members)
+    for end in ("after", "latest"):
+        assert backup.ctl("diff", "before", end).startswith("+ after\n1 added")
+    for start in ("after", "4"):
+        assert "earlier recovery target first" in backup.ctl("diff", start, "before", check=False)
+    assert "no restore point other" in backup.ctl("diff", "other", "latest", check=False)
+
+
 def test_a_standby_has_its_own_key(backup, tmp_path):
     keys = tmp_path / "standby.keys"
     assert backup.init(flags=["--standby-keys", keys])[0] == 0
@@ -91,8 +127,6 @@ def test_a_standby_has_its_own_key(backup, tmp_path):
 
 def test_check_detects_missing_files(saved, backup):
     assert "Nothing is missing from " in backup.ctl("backup", "check")
-    # new files are first sampled tomorrow
-    assert "Read      0 files" in backup.ctl("backup", "verify", "--days", "7")
     assert "must be between 1 and 365" in backup.ctl("backup", "verify", "--days", "0", check=False)
     assert "Latest restore point: " in backup.ctl("backup", "status")
     next(backup.root.glob("*/*/base/*/rows-*")).unlink()
@@ -167,7 +201,12 @@ def test_the_log_before_a_damaged_segment_is_restorable(saved, backup):
     for segment in merged:
         segment.unlink()
     assert "Passed    revision 5" in backup.ctl("backup", "drill")
-    content = bytearray(bundle.read_bytes())
+    backup.ctl("backup", "verify", keys=backup.members)
+    intact = bundle.read_bytes()
+    at = len(intact.rstrip(b"\0")) - 1  # in the ciphertext of the last segment
+    bundle.write_bytes(intact[:at] + bytes([intact[at] ^ 1]) + intact[at + 1:])
+    assert f"{bundle.name}: the file is damaged" in backup.ctl("backup", "verify", keys=backup.members, check=False)
+    content = bytearray(intact)
     content[damaged] ^= 1
     bundle.write_bytes(content)
     output = backup.ctl("backup", "drill", check=False)

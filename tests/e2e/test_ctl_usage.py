@@ -322,7 +322,7 @@ def test_an_error_about_backup_keys_names_the_flag(saved, backup, tmp_path):
     ctl("backup", "init", "--repository", backup.url, "--another-cluster", "--keys", other, "--recovery-key",
         tmp_path / "other.key")
     for keys in ([], ["--allow-unverified"], ["--keys", backup.members], ["--keys", other]):
-        for command in (["backup", "verify"], ["backup", "drill"], ["history", "app/name"]):
+        for command in (["backup", "verify", "--replay"], ["backup", "drill"], ["history", "app/name"]):
             result = ctl(*command, "--repository", backup.url, *keys, check=False)
             assert result.returncode == 1 and b"--keys" in result.stderr, result
             assert b"nothing can be restored from it\n" not in result.stderr

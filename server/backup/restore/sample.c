@@ -2,10 +2,12 @@
 
 #define DAY_MS ((uint64_t)24 * 60 * 60 * 1000)
 
-bool sample_has_base(const struct sample *sample, const struct base *base)
+bool sample_has_base(const struct sample *sample, const struct catalog *c, const struct base *base)
 {
     if (sample->days == 0)
         return false;
+    if (base == &c->bases[c->base_count - 1])
+        return true;
     /* Avoids a negative difference if the base backup's clock was ahead. */
     uint64_t today = sample->wall_ms / DAY_MS % sample->days;
     uint64_t made = base->wall_ms / DAY_MS % sample->days;
@@ -22,7 +24,7 @@ const struct base *sample_base_of(const struct catalog *c, size_t number)
 
 enum sample_depth sample_of_log(const struct sample *sample, const struct catalog *c, size_t number)
 {
-    if (sample_has_base(sample, sample_base_of(c, number)))
+    if (sample_has_base(sample, c, sample_base_of(c, number)))
         return SAMPLE_WHOLE;
     return c->segments[number].file.last_index == 0 ? SAMPLE_HEADER : SAMPLE_NAME;
 }

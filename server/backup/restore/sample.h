@@ -5,6 +5,9 @@
  * reads a sample, and covers everything within `days` days. The remaining files are checked for
  * gaps: bundles by name, and segments by header, since their names do not say where they end.
  *
+ * The newest base backup is in every sample, so that none is empty, and the keys are always tested
+ * against what a restore would read.
+ *
  * Thread: any; pure functions. */
 #ifndef SERVER_BACKUP_RESTORE_SAMPLE_H
 #define SERVER_BACKUP_RESTORE_SAMPLE_H
@@ -22,7 +25,8 @@ enum sample_depth {
     SAMPLE_WHOLE,
 };
 
-bool sample_has_base(const struct sample *sample, const struct base *base);
+/* `base` points into the catalog. */
+bool sample_has_base(const struct sample *sample, const struct catalog *c, const struct base *base);
 
 /* `number` is the position of a log file in the catalog. */
 enum sample_depth sample_of_log(const struct sample *sample, const struct catalog *c,

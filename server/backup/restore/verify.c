@@ -87,7 +87,7 @@ static bool err_report(struct verify *v, enum fetch_err err, const char *why)
 struct item {
     enum fetch_err err;
     enum sample_depth depth;
-    uint8_t *content; /* only after a successful full read */
+    uint8_t *content; /* only after a successful full read with decryption */
     size_t size;
     struct segment segment;
     struct error why;
@@ -130,8 +130,10 @@ static void file_read(void *owner, struct repository *r, size_t number, void *it
 {
     const struct verify *v = owner;
     struct item *file = item;
-    file->err =
-        fetch_base_rows(r, v->base, (uint32_t)number, &file->content, &file->size, &file->why);
+    file->err = v->options->skips_decryption
+                    ? fetch_base_rows_authenticate(r, v->base, (uint32_t)number, &file->why)
+                    : fetch_base_rows(r, v->base, (uint32_t)number, &file->content, &file->size,
+                                      &file->why);
 }
 
 static bool file_take(void *owner, size_t number, void *item)
@@ -198,8 +200,8 @@ static bool base_read(struct verify *v, const struct base *base, bool *ret_is_in
     v->is_unreadable = false;
     if (!read_all(v, base->file_count, file_read, file_take))
         return false;
-    *ret_is_intact = !v->is_unreadable && !v->chain.is_broken && v->chain.has_last &&
-                     v->chain.rows == base->row_count;
+    bool is_complete = !v->chain.is_broken && v->chain.has_last && v->chain.rows == base->row_count;
+    *ret_is_intact = !v->is_unreadable && (is_complete || v->options->skips_decryption);
     if (!*ret_is_intact && !v->is_unreadable)
         problem(v, "%s: %s", path_base_manifest(&base->timeline, base->pos.index).text,
                 v->chain.has_unknown_format ? snapshot_strerror(SNAPSHOT_E_VERSION)
@@ -210,8 +212,9 @@ static bool base_read(struct verify *v, const struct base *base, bool *ret_is_in
 static bool base_verify(struct verify *v, size_t number)
 {
     const struct base *base = &v->catalog->bases[number];
-    return sample_has_base(&v->options->sample, base) ? base_read(v, base, &v->is_intact[number])
-                                                      : base_check_listing(v, number);
+    return sample_has_base(&v->options->sample, v->catalog, base)
+               ? base_read(v, base, &v->is_intact[number])
+               : base_check_listing(v, number);
 }
 
 static void on_base_problem(void *error, const char *text)
@@ -238,7 +241,7 @@ static bool is_contiguous(const struct verify *v, const struct item *item)
     const struct segment *last = &v->last;
     const struct segment *segment = &item->segment;
     bool has_checksums = v->last_has_checksum && item->depth != SAMPLE_NAME;
-    if (has_checksums && item->depth == SAMPLE_WHOLE)
+    if (has_checksums && item->content != NULL)
         return segment_extends(segment, slice_of(item->content, item->size), last->last.index,
                                last->checksum);
     if (!has_checksums || segment->first_index <= last->last.index)
@@ -302,8 +305,12 @@ static void segment_read(void *owner, struct repository *r, size_t number, void 
         segment->err = fetch_log_header(r, &c->timeline.id, file, &segment->segment, &segment->why);
         break;
     case SAMPLE_WHOLE:
-        segment->err = fetch_log(r, &c->timeline.id, file, &segment->segment, &segment->content,
-                                 &segment->size, &segment->why);
+        if (v->options->skips_decryption)
+            segment->err =
+                fetch_log_authenticate(r, &c->timeline.id, file, &segment->segment, &segment->why);
+        else
+            segment->err = fetch_log(r, &c->timeline.id, file, &segment->segment, &segment->content,
+                                     &segment->size, &segment->why);
         break;
     }
 }
@@ -543,7 +550,7 @@ static uint64_t total_bytes(const struct sample *sample, const struct catalog *c
 {
     uint64_t total = 0;
     for (size_t i = 0; i < c->base_count; i++)
-        total += sample_has_base(sample, &c->bases[i]) ? c->bases[i].file_bytes : 0;
+        total += sample_has_base(sample, c, &c->bases[i]) ? c->bases[i].file_bytes : 0;
     for (size_t i = 0; i < c->segment_count; i++)
         total += sample_of_log(sample, c, i) == SAMPLE_WHOLE ? c->segments[i].bytes : 0;
     return total;

@@ -20,7 +20,8 @@ struct verify_options {
     struct catalog *catalog;        /* listed again if `backup prune` merges segments meanwhile */
     struct worker_pool worker_pool; /* of the catalog's repository */
     struct sample sample;
-    uint64_t window_ms; /* ends at the newest change */
+    bool skips_decryption; /* verify the signatures of the ciphertext instead of the content */
+    uint64_t window_ms;    /* ends at the newest change */
     void (*problem)(void *owner, const char *text);
     void (*progress)(void *owner, uint64_t bytes, uint64_t total); /* may be NULL */
     void *owner;

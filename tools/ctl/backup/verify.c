@@ -59,6 +59,13 @@ static bool window_find(const struct source *s, uint64_t *ret_window_ms,
     return true;
 }
 
+/* Any other file without a decryption key may be an incomplete copy of the recovery key, which must
+ * not pass. */
+static bool has_member_keys(const struct source *s)
+{
+    return s->keys.can_sign && s->keys.recipient_count > 0 && s->keys.identity_count == 0;
+}
+
 static bool verify(struct source *s, struct output *o, const struct sample *sample,
                    uint64_t window_ms, struct verify_result *ret_result,
                    struct ctl_error *ret_error)
@@ -68,6 +75,7 @@ static bool verify(struct source *s, struct output *o, const struct sample *samp
         .catalog = &s->catalog,
         .worker_pool = source_worker_pool(s),
         .sample = *sample,
+        .skips_decryption = has_member_keys(s),
         .window_ms = window_ms,
         .problem = on_problem,
         .progress = on_progress,
@@ -108,7 +116,7 @@ static bool bases_replay(struct source *s, struct output *o, const struct sample
         struct replay *replay;
         const struct plan plan = { .recovery_target = replay_target(s, i, window_ms),
                                    .base = &s->catalog.bases[i] };
-        if (!sample_has_base(sample, plan.base))
+        if (!sample_has_base(sample, &s->catalog, plan.base))
             continue;
         if (!source_replay(s, &plan, NULL, NULL, &replay, ret_error))
             return false;
@@ -193,7 +201,7 @@ static bool earlier_timelines_check(struct source *s, struct output *o, size_t *
 
 /* ---- both commands ---- */
 
-/* Claims recoverability only if every file was read (days == 1). */
+/* Claims recoverability only if every file was read (days == 1) and decrypted. */
 static void result_print(const struct source *s, struct output *o, uint32_t days,
                          const struct verify_result *result)
 {
@@ -201,15 +209,20 @@ static void result_print(const struct source *s, struct output *o, uint32_t days
     number_format_size(size, result->bytes);
     if (days > 0)
         output_line(o, "Read      %zu files, %s\n", result->objects, size);
+    if (days > 0 && has_member_keys(s))
+        output_line(o, "Checked   signatures only: the members' keys cannot decrypt the contents.\n"
+                       "          To test a restore, run `backup drill` with the recovery key.\n");
     if (result->since_ms > 0)
         output_line(o, "%s from %s to %s%s\n",
-                    days == 1 ? "Recoverable to any point in time" : "Nothing is missing",
+                    days == 1 && !has_member_keys(s) ? "Recoverable to any point in time"
+                                                     : "Nothing is missing",
                     time_spec_format(result->since_ms, since),
                     time_spec_format(result->until_ms, end),
                     keys_can_verify(&s->keys) ? "" : " (not authenticated)");
     output_uint(o, "files_read", result->objects);
     output_uint(o, "bytes_read", result->bytes);
     output_bool(o, "is_authenticated", keys_can_verify(&s->keys));
+    output_bool(o, "is_content_checked", days > 0 && !has_member_keys(s));
     source_window_print(o, result);
 }
 
@@ -223,6 +236,10 @@ static enum ctl_exit run(struct ctl *ctl, uint32_t days)
     bool replays = days > 0 && ctl_flag_bool(&ctl->args, &replay_flag);
     struct output o = output_begin(ctl);
     bool ok = source_open(&s, ctl, &error) && window_find(&s, &window_ms, &error);
+    if (ok && replays && has_member_keys(&s))
+        ok = ctl_fail(&error, CTL_EXIT_ERROR,
+                      "--replay has to decrypt the backup, which the members' keys cannot: pass "
+                      "the recovery key as --keys, or omit --replay");
     const struct sample sample = { .days = days, .wall_ms = source_now_ms() };
     if (ok)
         output_list(&o, "problems");
@@ -236,7 +253,7 @@ static enum ctl_exit run(struct ctl *ctl, uint32_t days)
                           result.problems);
         else
             ok = !replays || bases_replay(&s, &o, &sample, window_ms, &error);
-        if (ok && result.objects > 0) /* the keys decrypted them */
+        if (ok && result.objects > 0)
             source_record_verification(&s, 0);
     }
     source_close(&s);
@@ -261,8 +278,10 @@ const struct ctl_command ctl_backup_verify_command = {
     .arguments = "--repository <URL> --keys <file>",
     .summary = "Verifies every file of a backup and prints the recovery window",
     .details = "Exits with status 1 if a file is missing, damaged or not signed by the cluster.\n"
-               "The --keys file must contain the recovery key. For a large backup, --days 7 reads\n"
-               "one seventh each day. --replay needs enough free space in TMPDIR for all keys.",
+               "With the recovery key, it decrypts the files and checks their contents. With the\n"
+               "members' keys, it checks their signatures without decrypting them.\n"
+               "--days 7 reads the newest base backup and its log, and a seventh of the rest.\n"
+               "--replay needs the recovery key, and enough free space in TMPDIR for all keys.",
     .examples =
         "holdfastctl backup verify --repository s3://bucket/prefix --keys recovery.key --days 7",
     .has_json = true,

@@ -146,10 +146,10 @@ static struct verify_result check(void)
 }
 
 /* The first base backup has one segment before it and two after it. The second has one after it. */
-Test(verify, each_file_is_sampled_once_per_cycle)
+Test(verify, the_newest_base_backup_is_sampled_daily_and_others_once_per_cycle)
 {
     enum { DAYS = 7 };
-    const size_t objects[DAYS] = { 0, 0, 4, 0, 2, 0, 0 };
+    const size_t objects[DAYS] = { 2, 2, 6, 2, 2, 2, 2 };
     for (uint64_t day = DAYS; day < 3 * DAYS; day++) {
         const struct sample sample = { .days = DAYS, .wall_ms = day * DAY_MS + 1 };
         struct verify_result result = verify_sample(14 * DAY_MS, sample);
