@@ -29,6 +29,8 @@ struct node_rpcs {
     void *stats_owner;
     node_probe_fn *probe; /* likewise */
     void *probe_owner;
+    node_backup_fn *backup; /* likewise */
+    void *backup_owner;
 };
 
 /* An RPC that this member is handling. */
@@ -366,6 +368,17 @@ static void handle_probe(struct incoming *in, const Holdfastpb__ProbeRepositorie
     respond(in, is_packed ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS, 0, bytes);
 }
 
+static void handle_backup(struct incoming *in, const Holdfastpb__BaseBackupRequest *request)
+{
+    struct node_rpcs *rpcs = in->node->rpcs;
+    Holdfastpb__BaseBackupResponse response = HOLDFASTPB__BASE_BACKUP_RESPONSE__INIT;
+    struct slice bytes = { 0 };
+    if (rpcs->backup)
+        rpcs->backup(rpcs->backup_owner, request, &response);
+    bool is_packed = pb_arena_pack(&in->arena, &response.base, &bytes);
+    respond(in, is_packed ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS, 0, bytes);
+}
+
 static void dispatch(struct incoming *in)
 {
     const Holdfastpb__LeaderRequest *request = in->request;
@@ -390,6 +403,9 @@ static void dispatch(struct incoming *in)
         return;
     case HOLDFASTPB__LEADER_REQUEST__BODY_REPAIR:
         handle_repair(in, request->repair);
+        return;
+    case HOLDFASTPB__LEADER_REQUEST__BODY_BASE_BACKUP:
+        handle_backup(in, request->base_backup);
         return;
     case HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS: /* both are handled on arrival */
     case HOLDFASTPB__LEADER_REQUEST__BODY_PROBE_REPOSITORIES:
@@ -493,6 +509,12 @@ void node_set_probe_handler(struct node *node, node_probe_fn *fn, void *owner)
 {
     node->rpcs->probe = fn;
     node->rpcs->probe_owner = owner;
+}
+
+void node_set_backup_handler(struct node *node, node_backup_fn *fn, void *owner)
+{
+    node->rpcs->backup = fn;
+    node->rpcs->backup_owner = owner;
 }
 
 /* ---- module hooks ---- */

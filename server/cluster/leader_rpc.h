@@ -54,6 +54,13 @@ typedef uint32_t node_probe_fn(void *owner, uint64_t round);
 void node_set_probe_handler(struct node *node, node_probe_fn *fn,
                             void *owner); /* NULL: unregister */
 
+/* Handles a BaseBackupRequest on the leader. The response is packed before anything else runs, so
+ * it may point into the owner. */
+typedef void node_backup_fn(void *owner, const Holdfastpb__BaseBackupRequest *request,
+                            Holdfastpb__BaseBackupResponse *response);
+void node_set_backup_handler(struct node *node, node_backup_fn *fn,
+                             void *owner); /* NULL: unregister */
+
 extern const struct node_module node_rpc_module;
 
 #endif

@@ -44,6 +44,7 @@ void service_operations_fence_status(struct api_call *call, const ProtobufCMessa
 void service_operations_unfence(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_witness(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request);
+void service_operations_base_backup(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_finish_upgrade(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_member_stats(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_cluster_state(struct api_call *call, const ProtobufCMessage *request);

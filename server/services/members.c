@@ -353,3 +353,37 @@ void service_operations_finish_upgrade(struct api_call *call, const ProtobufCMes
     if (c)
         IGNORE(!forward(c, &forwarded, on_upgrade_finished), "the call has already been rejected");
 }
+
+/* ---- base backups ---- */
+
+static void on_base_backup(struct node_rpc *rpc, enum etcd_error error, struct slice result)
+{
+    struct api_call *call = LIST_ENTRY(rpc, struct change_call, rpc)->call;
+    if (error != ETCD_OK) {
+        api_call_finish(call, error);
+        return;
+    }
+    Holdfastpb__BaseBackupResponse *response = (Holdfastpb__BaseBackupResponse *)pb_arena_unpack(
+        call->arena, &holdfastpb__base_backup_response__descriptor, result);
+    if (!response) {
+        api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
+        return;
+    }
+    Etcdserverpb__ResponseHeader header = api_header(call->api);
+    response->header = &header;
+    api_call_reply(call, &response->base);
+}
+
+void service_operations_base_backup(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Holdfastpb__BaseBackupRequest *r = (const Holdfastpb__BaseBackupRequest *)request;
+    Holdfastpb__BaseBackupRequest known = HOLDFASTPB__BASE_BACKUP_REQUEST__INIT;
+    Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
+    known.term = r->term;
+    known.index = r->index;
+    forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_BASE_BACKUP;
+    forwarded.base_backup = &known;
+    struct change_call *c = change_call_new(call);
+    if (c)
+        IGNORE(!forward(c, &forwarded, on_base_backup), "the call has already been rejected");
+}

@@ -140,6 +140,8 @@ static const struct api_method methods[] = {
       API_CLIENT_STREAMS | API_SERVER_STREAMS | API_IGNORES_FENCE,
       .handle = service_reflection, .handle_end = service_reflection_end },
 
+    { "/holdfastpb.Operations/BaseBackup", NULL,
+      HOLDFAST(base_backup_), API_ADMIN, 0, .handle = service_operations_base_backup },
     { "/holdfastpb.Operations/ClusterState", "/v3/holdfast/cluster/state",
       HOLDFAST(cluster_state_), API_ADMIN, API_ROUTINE | API_IGNORES_FENCE,
       .handle = service_operations_cluster_state },

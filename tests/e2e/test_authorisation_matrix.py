@@ -111,6 +111,7 @@ CASES = {
     "Health/Watch": [({}, PROBE)],
     "ServerReflection/ServerReflectionInfo": [({"list_services": "*"}, ANYBODY)],
     "Operations/ClusterState": FOR_ROOT,
+    "Operations/BaseBackup": FOR_ROOT,
     "Operations/FenceStatus": FOR_USERS,
     "Operations/FinishUpgrade": FOR_ROOT,
     "Operations/LogPosition": FOR_ROOT,

@@ -68,6 +68,7 @@ const struct ctl_command *const ctl_commands[] = {
 
     &ctl_backup_init_command,
     &ctl_backup_status_command,
+    &ctl_backup_now_command,
     &ctl_backup_check_command,
     &ctl_backup_verify_command,
     &ctl_backup_drill_command,

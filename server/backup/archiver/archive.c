@@ -60,6 +60,15 @@ static void slot_turn(struct archive *a)
         a->wake_ms = 0; /* the node proposes it in its next turn */
 }
 
+bool archive_request_base(struct archive *a, uint64_t index)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    a->upload.requested_index = index;
+    if (index > node_status(a->options.node).last_index)
+        a->slot_needs_entry = true; /* the cluster may be idle */
+    return slot && !slot->has_ended && slot->base_index >= index;
+}
+
 /* ---- repository jobs ---- */
 
 static void on_repository_job_end(struct repository_job *job, bool ok)

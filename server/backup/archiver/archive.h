@@ -74,6 +74,10 @@ struct archive *archive_open(const struct archive_options *options);
 
 void archive_turn_end(struct archive *a); /* after node_turn_end */
 
+/* On the leader, requests a base backup that includes entry `index`, which may be the next one.
+ * Returns whether the repository has one. Repeat the call until then. */
+bool archive_request_base(struct archive *a, uint64_t index);
+
 /* Starts archiving what this member has applied, up to a time limit (drain.h). Call it at shutdown,
  * once clients are no longer served. */
 void archive_drain(struct archive *a);

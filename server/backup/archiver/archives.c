@@ -3,8 +3,11 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "proto/pb_value.h"
 #include "server/backup/archiver/handover.h"
 #include "server/backup/archiver/inventory.h"
+#include "server/backup/format/keys.h"
+#include "server/cluster/leader_rpc.h"
 
 const char *const archives_slots[ARCHIVES_MAX] = { ARCHIVE_SLOT, ARCHIVE_SLOT "-2",
                                                    ARCHIVE_SLOT "-3", ARCHIVE_SLOT "-4" };
@@ -13,7 +16,8 @@ struct archives {
     struct archive *items[ARCHIVES_MAX];
     size_t count;
     struct handover *handover;
-    const struct node *node;
+    struct node *node;
+    const struct backup_keys *keys;
     struct inventory inventory; /* of the first repository */
 };
 
@@ -28,6 +32,7 @@ static void archives_turn_end(void *self)
 static void archives_stop_jobs(void *self)
 {
     struct archives *all = self;
+    node_set_backup_handler(all->node, NULL, NULL);
     handover_stop(all->handover);
     inventory_stop(&all->inventory);
 }
@@ -91,6 +96,30 @@ const struct component_ops archives_component = {
     .free = archives_free,
 };
 
+/* Waiting for an entry that does not exist yet rules out a base backup that is already running, or
+ * that has another leader's keys. A deposed leader cannot commit that entry. */
+static void on_backup_request(void *owner, const Holdfastpb__BaseBackupRequest *request,
+                              Holdfastpb__BaseBackupResponse *response)
+{
+    struct archives *all = owner;
+    const struct node_status status = node_status(all->node);
+    bool is_repeated = request->term == status.raft.term && request->index <= status.last_index;
+    response->term = status.raft.term;
+    response->index = is_repeated ? request->index : status.last_index + 1;
+    response->repositories = (uint32_t)all->count;
+    response->is_complete = true;
+    for (size_t i = 0; i < all->count; i++) {
+        if (archive_request_base(all->items[i], response->index))
+            continue;
+        response->is_complete = false;
+        if (response->error[0] == '\0') /* packing only reads it */
+            response->error = (char *)(uintptr_t)archive_status(all->items[i]).last_error;
+    }
+    if (all->keys)
+        response->recipients = pb_of_slice(slice_of(
+            all->keys->recipients, all->keys->recipient_count * sizeof *all->keys->recipients));
+}
+
 struct archives *archives_open(const struct archive_options *options, const char *const *urls,
                                size_t count)
 {
@@ -99,6 +128,7 @@ struct archives *archives_open(const struct archive_options *options, const char
     if (!all)
         return NULL;
     all->node = options->node;
+    all->keys = options->keys;
     inventory_init(&all->inventory, &(struct repository_job_options){ .io = options->io,
                                                                       .url = urls[0],
                                                                       .keys = options->keys,
@@ -115,8 +145,10 @@ struct archives *archives_open(const struct archive_options *options, const char
     }
     if (all->count == count)
         all->handover = handover_open(all->items, count);
-    if (all->handover)
+    if (all->handover) {
+        node_set_backup_handler(all->node, on_backup_request, all);
         return all;
+    }
     for (size_t i = 0; i < all->count; i++) {
         archive_stop(all->items[i]);
         archive_free(all->items[i]);

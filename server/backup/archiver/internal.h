@@ -37,7 +37,8 @@ struct upload {
     bool is_name_taken; /* by an object that this upload did not write */
     uint8_t *object;    /* packed, and not yet known to be stored; owned */
     size_t object_bytes;
-    bool has_next; /* another upload is queued */
+    bool has_next;            /* another upload is queued */
+    uint64_t requested_index; /* see archive_request_base */
     struct base base;
     struct node_export export;
     struct snapshot_read read;

@@ -368,6 +368,12 @@ static void on_end(struct repository_job *job, bool ok)
 
 /* ---- turns ---- */
 
+static bool is_requested(const struct archive *a)
+{
+    return a->wanted.base_index < a->upload.requested_index &&
+           node_status(a->options.node).applied_index >= a->upload.requested_index;
+}
+
 /* The leader takes a base backup if the timeline has none, and then at every interval. A clock that
  * was far ahead when it took the last one must not postpone the next. Segments of other writers are
  * compared first, since a base backup of another copy of the cluster would replace their changes.
@@ -378,7 +384,7 @@ static bool is_due(const struct archive *a)
     uint64_t wall_ms = io->ops->wall_ms(io);
     return a->ship.step == SHIP_RUN && a->ship.job.failures == 0 && node_leads(a->options.node) &&
            a->ship.previous.last.index >= a->ship.ahead_index &&
-           (a->wanted.base_index == 0 ||
+           (a->wanted.base_index == 0 || is_requested(a) ||
             wall_ms >= a->wanted.base_ms + a->options.base_interval_ms ||
             a->wanted.base_ms > wall_ms + a->options.base_interval_ms);
 }
