@@ -8,7 +8,7 @@
 #include "auth.pb-c.h"
 #include "rpc/wire/tls.h"
 #include "tools/client/client_internal.h"
-#include "tools/client/h2.h"
+#include "tools/client/dial.h"
 
 enum { BACKOFF_MS_MIN = 10, BACKOFF_MS_MAX = 250 };
 
@@ -16,17 +16,18 @@ struct endpoint {
     char given[CLIENT_ENDPOINT_BYTES_MAX];
     char text[CLIENT_ENDPOINT_BYTES_MAX]; /* host and port, each NUL-terminated */
     struct client_h2_target target;
+    bool has_failed; /* in this round */
 };
 
 struct client {
     struct client_options options;
     struct endpoint *endpoints;
     size_t current;
-    struct tls *tls;        /* NULL: no endpoint uses TLS */
-    struct client_h2 *h2;   /* to the current endpoint, or NULL */
-    uint32_t backoff_ms;    /* pause before the next round over the endpoints */
-    size_t failed_in_round; /* endpoints that failed in this round */
-    const char *user;       /* NULL: none; borrowed, like the password */
+    struct tls *tls;      /* NULL: no endpoint uses TLS */
+    struct client_h2 *h2; /* to the current endpoint, or NULL */
+    uint32_t backoff_ms;  /* pause before the next round over the endpoints */
+    size_t round;         /* how often all endpoints have failed during this call */
+    const char *user;     /* NULL: none; borrowed, like the password */
     const char *password;
     char *token; /* owned; NULL: no token */
 };
@@ -212,18 +213,64 @@ static void client_disconnect(struct client *c)
     c->h2 = NULL;
 }
 
+struct dial {
+    struct client *client;
+    size_t endpoints[CLIENT_ENDPOINT_COUNT_MAX]; /* for each target */
+    uint64_t deadline_ms;
+    bool has_error;
+    struct client_error *error;
+};
+
+static void on_dial_failure(void *owner, size_t target, const struct client_error *error)
+{
+    struct dial *dial = owner;
+    struct client *c = dial->client;
+    if (dial->has_error && clock_now_ms() >= dial->deadline_ms)
+        return; /* an attempt that was cut short must not hide the earlier cause */
+    dial->has_error = true;
+    c->current = dial->endpoints[target];
+    c->endpoints[c->current].has_failed = true;
+    *dial->error = *error;
+    client_trace(c, "cannot connect", error->message);
+}
+
+/* Only endpoints that have not failed in this round take part. Otherwise a nearby member without a
+ * leader would always win against a distant one that is healthy. */
 static bool client_connect(struct client *c, uint64_t deadline_ms, struct client_error *ret_error)
 {
     if (c->h2 != NULL && client_h2_is_usable(c->h2))
         return true;
     client_disconnect(c);
-    uint64_t dial_ms = clock_now_ms() + c->options.dial_timeout_ms;
-    dial_ms = dial_ms < deadline_ms ? dial_ms : deadline_ms;
-    /* Waiting for the server costs a round trip, which is wasted if there is no other to try. */
-    bool ok = client_h2_open(&c->h2, &c->endpoints[c->current].target, dial_ms, ret_error) &&
-              (c->options.endpoint_count == 1 || client_h2_await_server(c->h2, dial_ms, ret_error));
-    client_trace(c, ok ? "connected" : "cannot connect", ok ? "" : ret_error->message);
-    return ok;
+    struct dial dial = { .client = c, .deadline_ms = deadline_ms, .error = ret_error };
+    struct client_dial_options options = {
+        .timeout_ms = c->options.dial_timeout_ms,
+        .deadline_ms = deadline_ms,
+        /* It costs a round trip, which is wasted if there is no other server to try. */
+        .awaits_server = c->options.endpoint_count > 1,
+        .on_failure = on_dial_failure,
+        .owner = &dial,
+    };
+    for (size_t i = 0; i < c->options.endpoint_count; i++) {
+        size_t at = (c->current + i) % c->options.endpoint_count;
+        if (c->endpoints[at].has_failed)
+            continue;
+        dial.endpoints[options.count] = at;
+        options.targets[options.count++] = &c->endpoints[at].target;
+    }
+    size_t winner;
+    c->h2 = client_dial(&options, &winner);
+    if (c->h2 == NULL)
+        return false;
+    c->current = dial.endpoints[winner];
+    client_trace(c, "connected", "");
+    return true;
+}
+
+static void round_begin(struct client *c, size_t round)
+{
+    c->round = round;
+    for (size_t i = 0; i < c->options.endpoint_count; i++)
+        c->endpoints[i].has_failed = false;
 }
 
 /* Switches to the next endpoint. After a full round of failures, backs off exponentially first.
@@ -231,10 +278,12 @@ static bool client_connect(struct client *c, uint64_t deadline_ms, struct client
 static bool client_next_endpoint(struct client *c, uint64_t deadline_ms)
 {
     client_disconnect(c);
+    c->endpoints[c->current].has_failed = true;
     c->current = (c->current + 1) % c->options.endpoint_count;
-    if (++c->failed_in_round < c->options.endpoint_count)
-        return clock_now_ms() < deadline_ms;
-    c->failed_in_round = 0;
+    for (size_t i = 0; i < c->options.endpoint_count; i++)
+        if (!c->endpoints[i].has_failed)
+            return clock_now_ms() < deadline_ms;
+    round_begin(c, c->round + 1);
     uint64_t now_ms = clock_now_ms();
     if (now_ms >= deadline_ms)
         return false;
@@ -280,7 +329,7 @@ static bool client_call_packed(struct client *c, const struct client_method *met
 {
     uint64_t deadline_ms = clock_now_ms() + c->options.call_timeout_ms;
     c->backoff_ms = BACKOFF_MS_MIN;
-    c->failed_in_round = 0;
+    round_begin(c, 0);
     char name[CLIENT_ENDPOINT_BYTES_MAX] = "";
     struct client_error cause = { .message = "" };
     for (size_t failures = 0;; failures++) {
@@ -289,8 +338,7 @@ static bool client_call_packed(struct client *c, const struct client_method *met
             client_disconnect(c); /* the server may hang, which the next connection will show */
         /* A timeout of the last attempt says nothing about the real problem, so report the earlier
          * cause. Not for a write, since that would hide that it may have taken effect. */
-        if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED && method->reads_only &&
-            failures >= c->options.endpoint_count)
+        if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED && method->reads_only && c->round > 0)
             break;
         if (!call_may_retry(method, ret_result))
             return ret_result->error.code == GRPC_OK;
@@ -399,7 +447,7 @@ bool client_detach_connection(struct client *c, struct client_h2 **ret_h2, const
 {
     uint64_t deadline_ms = clock_now_ms() + c->options.call_timeout_ms;
     c->backoff_ms = BACKOFF_MS_MIN;
-    c->failed_in_round = 0;
+    round_begin(c, 0);
     while (!client_connect(c, deadline_ms, ret_error)) {
         if (!client_next_endpoint(c, deadline_ms))
             return false;

@@ -2,18 +2,11 @@
 #include "tools/client/h2_internal.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <netdb.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <nghttp2/nghttp2.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/un.h>
-#include <unistd.h>
 
 #include "base/assert.h"
 
@@ -120,7 +113,7 @@ void client_error_set(struct client_error *error, enum grpc_status code, const c
            "a truncated message is acceptable");
 }
 
-static int wait_ms(uint64_t deadline_ms)
+int client_wait_ms(uint64_t deadline_ms)
 {
     uint64_t now_ms = clock_now_ms();
     if (now_ms >= deadline_ms)
@@ -132,92 +125,12 @@ bool client_socket_wait(int fd, short events, uint64_t deadline_ms)
 {
     for (;;) {
         struct pollfd poll_fd = { .fd = fd, .events = events };
-        int ready = poll(&poll_fd, 1, wait_ms(deadline_ms));
+        int ready = poll(&poll_fd, 1, client_wait_ms(deadline_ms));
         if (ready > 0)
             return true;
         if (ready == 0 || errno != EINTR)
             return false;
     }
-}
-
-/* Returns a connected socket, or -1 with errno set. */
-static int socket_connect(const struct addrinfo *address, uint64_t deadline_ms)
-{
-    int fd = socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return -1;
-    int one = 1;
-    IGNORE(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one) != 0, "only costs latency");
-    int failed = connect(fd, address->ai_addr, address->ai_addrlen) == 0 ? 0 : errno;
-    if (failed == EINPROGRESS) {
-        socklen_t size = sizeof failed;
-        if (!client_socket_wait(fd, POLLOUT, deadline_ms))
-            failed = ETIMEDOUT;
-        else if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &failed, &size) != 0)
-            failed = errno;
-    }
-    if (failed == 0)
-        return fd;
-    close(fd);
-    errno = failed;
-    return -1;
-}
-
-static int unix_connect(const char *path, uint64_t deadline_ms)
-{
-    struct sockaddr_un local = { .sun_family = AF_UNIX };
-    if (strlen(path) >= sizeof local.sun_path) {
-        errno = ENAMETOOLONG;
-        return -1;
-    }
-    memcpy(local.sun_path, path, strlen(path));
-    struct addrinfo address = { .ai_family = AF_UNIX,
-                                .ai_addr = (struct sockaddr *)&local,
-                                .ai_addrlen = sizeof local };
-    return socket_connect(&address, deadline_ms);
-}
-
-static int target_connect(const struct client_h2_target *target, uint64_t deadline_ms,
-                          struct client_error *ret_error)
-{
-    int fd = -1;
-    if (!target->port) {
-        fd = unix_connect(target->host, deadline_ms);
-        if (fd < 0)
-            client_error_set(ret_error, GRPC_UNAVAILABLE, strerror(errno));
-        return fd;
-    }
-    struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG };
-    struct addrinfo *addresses = NULL;
-    int resolved = getaddrinfo(target->host, target->port, &hints, &addresses);
-    if (resolved != 0) {
-        client_error_set(ret_error, GRPC_UNAVAILABLE, gai_strerror(resolved));
-        return -1;
-    }
-    for (struct addrinfo *a = addresses; a != NULL && fd < 0; a = a->ai_next) {
-        fd = socket_connect(a, deadline_ms);
-        if (fd < 0)
-            client_error_set(ret_error, GRPC_UNAVAILABLE, strerror(errno));
-    }
-    freeaddrinfo(addresses);
-    return fd;
-}
-
-static bool tls_handshake(struct client_socket *s, uint64_t deadline_ms,
-                          struct client_error *ret_error)
-{
-    enum wire_handshake handshake = client_socket_handshake(s);
-    while (handshake == WIRE_HANDSHAKE_PENDING && client_socket_wait(s->fd, POLLIN, deadline_ms))
-        handshake = client_socket_handshake(s);
-    if (handshake == WIRE_HANDSHAKE_DONE)
-        return true;
-    const char *why = client_socket_error(s);
-    char text[CLIENT_ERROR_BYTES_MAX];
-    IGNORE(snprintf(text, sizeof text, "TLS handshake: %s",
-                    why[0] ? why : "the server did not respond with TLS") < 0,
-           "a truncated message is acceptable");
-    client_error_set(ret_error, GRPC_UNAVAILABLE, text);
-    return false;
 }
 
 static bool session_open(struct client_h2 *h2)
@@ -251,31 +164,13 @@ static bool authority_set(struct client_h2 *h2, const struct client_h2_target *t
     return size > 0 && (size_t)size < sizeof h2->authority;
 }
 
-static bool connection_open(struct client_h2 *h2, const struct client_h2_target *target,
-                            uint64_t deadline_ms, struct client_error *ret_error)
-{
-    if (!authority_set(h2, target)) {
-        client_error_set(ret_error, GRPC_INVALID_ARGUMENT, "the host name is too long");
-        return false;
-    }
-    int fd = target_connect(target, deadline_ms, ret_error);
-    if (fd < 0)
-        return false;
-    const char *host = target->port ? target->host : "localhost";
-    if (!client_socket_open(&h2->socket, fd, target->filter, host) || !session_open(h2)) {
-        client_error_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory");
-        return false;
-    }
-    return tls_handshake(&h2->socket, deadline_ms, ret_error);
-}
-
-bool client_h2_open(struct client_h2 **ret_h2, const struct client_h2_target *target,
-                    uint64_t deadline_ms, struct client_error *ret_error)
+struct client_h2 *client_h2_new(const struct client_h2_target *target,
+                                struct client_error *ret_error)
 {
     struct client_h2 *h2 = calloc(1, sizeof *h2);
     if (h2 == NULL) {
         client_error_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory");
-        return false;
+        return NULL;
     }
     h2->request = buffer_growable(BUFFER_UNCAPPED);  /* what the caller sends */
     h2->response = buffer_growable(BUFFER_UNCAPPED); /* response_reserve bounds it */
@@ -283,12 +178,14 @@ bool client_h2_open(struct client_h2 **ret_h2, const struct client_h2_target *ta
     h2->input_ms = clock_now_ms();
     h2->is_secure = target->filter != NULL;
     h2->socket.fd = -1;
-    if (!connection_open(h2, target, deadline_ms, ret_error)) {
-        client_h2_close(h2);
-        return false;
-    }
-    *ret_h2 = h2;
-    return true;
+    if (!authority_set(h2, target))
+        client_error_set(ret_error, GRPC_INVALID_ARGUMENT, "the host name is too long");
+    else if (!session_open(h2))
+        client_error_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory");
+    else
+        return h2;
+    client_h2_close(h2);
+    return NULL;
 }
 
 void client_h2_close(struct client_h2 *h2)
@@ -371,16 +268,6 @@ bool client_h2_is_usable(struct client_h2 *h2)
     client_h2_read(h2);
     client_h2_flush(h2);
     return !h2->broken && nghttp2_session_want_read(h2->session);
-}
-
-bool client_h2_await_server(struct client_h2 *h2, uint64_t deadline_ms,
-                            struct client_error *ret_error)
-{
-    client_h2_flush(h2);
-    if (h2->is_secure || client_socket_wait(h2->socket.fd, POLLIN, deadline_ms))
-        return true; /* a TLS handshake is a response too */
-    client_error_set(ret_error, GRPC_UNAVAILABLE, "connected, but the server does not respond");
-    return false;
 }
 
 void client_h2_keep_alive(struct client_h2 *h2)

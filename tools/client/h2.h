@@ -1,5 +1,7 @@
 /* h2.h: an HTTP/2 connection (nghttp2 over a non-blocking socket) that runs one call at a time.
  *
+ * dial.h opens a connection.
+ *
  * client_h2_call makes a unary call. For a stream, call client_h2_begin, then send and receive in
  * any order, then call client_h2_finish to get the status. Closing the connection cancels the
  * stream.
@@ -40,17 +42,7 @@ struct client_h2_target {
     struct wire_filter *filter; /* for TLS; NULL: no TLS */
 };
 
-/* Resolves the target, connects, and performs the TLS handshake. On failure, returns false and sets
- * *ret_error. */
-bool client_h2_open(struct client_h2 **ret_h2, const struct client_h2_target *target,
-                    uint64_t deadline_ms, struct client_error *ret_error) MUST_USE;
-
 void client_h2_close(struct client_h2 *h2); /* accepts NULL */
-
-/* Waits until the server has sent something or closed the connection. The kernel accepts
- * connections for a process that is frozen, so connecting alone proves nothing. */
-bool client_h2_await_server(struct client_h2 *h2, uint64_t deadline_ms,
-                            struct client_error *ret_error) MUST_USE;
 
 /* Pings a silent server, and fails the connection if it stays silent. Call it regularly, after
  * reading. */

@@ -82,7 +82,9 @@ bool client_h2_begin(struct client_h2 *h2, const struct client_h2_request *reque
     if (request->needs_leader)
         headers[count++] = header("hasleader", "true");
     ASSERT(count <= HEADER_COUNT_MAX);
-    h2->call = (struct call){ .receive_bytes_max = request->receive_bytes_max, .grpc_status = -1 };
+    h2->call = (struct call){ .deadline_ms = request->deadline_ms,
+                              .receive_bytes_max = request->receive_bytes_max,
+                              .grpc_status = -1 };
     buffer_truncate(&h2->request, 0);
     buffer_truncate(&h2->response, 0);
     nghttp2_data_provider body = { .source.ptr = h2, .read_callback = on_read_request };
@@ -241,12 +243,13 @@ static void call_finish_lost(struct client_h2 *h2, struct client_h2_result *resu
     const char *why = client_socket_error(&h2->socket);
     if (why[0] == '\0')
         why = h2->socket_errno == 0 ? "closed by the server" : strerror(h2->socket_errno);
-    /* A TLS port closes a plaintext connection, with or without an alert. */
-    bool may_need_tls = !h2->is_secure && !h2->has_frame && h2->socket_errno != ETIMEDOUT;
+    /* A TLS port closes a plaintext connection, but so does a member that is stopping. */
+    bool needs_tls = !h2->is_secure && !h2->has_frame && h2->socket_errno != ETIMEDOUT &&
+                     client_dial_finds_tls(h2, h2->call.deadline_ms);
     result->error.code = GRPC_UNAVAILABLE;
     IGNORE(snprintf(result->error.message, sizeof result->error.message,
                     "the connection was lost before the response arrived (%s)%s", why,
-                    may_need_tls ? "; the server may require TLS" : "") < 0,
+                    needs_tls ? "; the server requires TLS" : "") < 0,
            "a truncated message is acceptable");
 }
 

@@ -1,8 +1,9 @@
-/* h2_internal.h: shared by h2.c (the connection and its I/O) and h2_call.c (a call on it). */
+/* h2_internal.h: shared by dial.c, h2.c (a connection and its I/O) and h2_call.c (a call). */
 #ifndef TOOLS_CLIENT_H2_INTERNAL_H
 #define TOOLS_CLIENT_H2_INTERNAL_H
 
 #include <nghttp2/nghttp2.h>
+#include <sys/socket.h>
 
 #include "base/buffer.h"
 #include "tools/client/h2.h"
@@ -20,6 +21,7 @@ struct call {
     bool is_deferred;           /* nghttp2 waits for more request bytes */
     uint64_t receive_bytes_max; /* for one message */
     size_t taken_bytes;         /* of client_h2.response, consumed by the caller */
+    uint64_t deadline_ms;
     int http_status;
     int grpc_status; /* -1: none received */
     bool too_large;
@@ -31,6 +33,8 @@ struct call {
 
 struct client_h2 {
     struct client_socket socket;
+    struct sockaddr_storage address; /* of the server */
+    socklen_t address_bytes;
     bool is_secure;
     nghttp2_session *session;
     bool has_frame; /* the server has sent one, so it speaks HTTP/2 */
@@ -50,6 +54,15 @@ struct client_h2 {
 };
 
 void client_error_set(struct client_error *error, enum grpc_status code, const char *text);
+
+/* Returns a connection that has no socket yet, or NULL with *ret_error set. */
+struct client_h2 *client_h2_new(const struct client_h2_target *target,
+                                struct client_error *ret_error);
+
+/* Tests on a separate connection whether the server speaks TLS. Takes at most a second. */
+bool client_dial_finds_tls(const struct client_h2 *h2, uint64_t deadline_ms);
+
+int client_wait_ms(uint64_t deadline_ms); /* the timeout for poll */
 
 /* Returns false if the deadline passes first. */
 bool client_socket_wait(int fd, short events, uint64_t deadline_ms);

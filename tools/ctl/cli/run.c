@@ -45,7 +45,7 @@ static void hint_print(const struct ctl *ctl, const char *message)
         { "the repository contains no archive", "repository",
           "check that --repository is the URL that the members have as --backup-repository" },
         { "etcdserver: user name is empty", NULL, "authentication is enabled: pass --user" },
-        { "the server may require TLS", NULL, "to use TLS, pass https:// endpoints and --cacert" },
+        { "the server requires TLS", NULL, "to use TLS, pass https:// endpoints and --cacert" },
         { "TLS handshake: unable to get local issuer certificate", NULL, ca },
         { "TLS handshake: self-signed certificate", NULL, ca },
         { "alert certificate required", NULL,

@@ -131,6 +131,8 @@ static void serve_http2(struct server *s, int fd)
     nghttp2_session_del(session);
 }
 
+enum { TLS_HANDSHAKE = 22 };
+
 static void *server_run(void *argument)
 {
     struct server *s = argument;
@@ -139,6 +141,10 @@ static void *server_run(void *argument)
         int fd = accept(s->fd, NULL, NULL);
         if (fd < 0)
             return NULL;
+        if (recv(fd, buffer, 1, MSG_PEEK) == 1 && buffer[0] == TLS_HANDSHAKE) {
+            close(fd); /* the client is testing for TLS */
+            continue;
+        }
         s->served++;
         if (s->behavior == CLOSES || s->behavior == SENDS_GARBAGE ||
             (s->behavior == CLOSES_ONCE && s->served == 1)) {
@@ -183,7 +189,7 @@ static struct client *open_client(const char *first, const char *second, uint32_
     const struct client_options options = {
         .endpoints = endpoints,
         .endpoint_count = second == NULL ? 1 : 2,
-        .dial_timeout_ms = 1000,
+        .dial_timeout_ms = 30000,
         .call_timeout_ms = call_timeout_ms,
         .receive_bytes_max = 1 << 20,
     };
@@ -282,6 +288,7 @@ Test(client, a_write_that_may_have_been_applied_is_not_retried)
         client_close(c);
         server_stop(&first);
         server_stop(&second);
+        cr_assert_null(strstr(error.message, "TLS"), "%s", error.message);
         cr_assert_eq(first.served, 1);
         cr_assert_eq(second.served, 0);
     }
@@ -311,6 +318,33 @@ Test(client, a_write_skips_an_endpoint_that_refuses_connections)
     cr_assert(put(c, &error), "%s", error.message);
     client_close(c);
     server_stop(&alive);
+}
+
+/* The dial timeout exceeds the call's, so trying one endpoint at a time would fail. */
+Test(client, slow_a_silent_endpoint_does_not_hold_up_the_next)
+{
+    /* The kernel accepts two connections, and then drops packets like a black hole. */
+    static const char *const schemes[] = { "http", "https", "http" };
+    struct server alive;
+    struct client_error error;
+    struct sockaddr_in address = { .sin_family = AF_INET,
+                                   .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+    socklen_t size = sizeof address;
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    cr_assert_eq(bind(fd, (struct sockaddr *)&address, size), 0);
+    cr_assert_eq(listen(fd, 1), 0);
+    cr_assert_eq(getsockname(fd, (struct sockaddr *)&address, &size), 0);
+    server_start(&alive, SENDS_OK, NULL);
+    for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
+        char silent[32];
+        snprintf(silent, sizeof silent, "%s://127.0.0.1:%u", schemes[i], ntohs(address.sin_port));
+        struct client *c = open_client(silent, alive.endpoint, LONG_MS);
+        cr_assert(put(c, &error), "%s", error.message);
+        cr_assert_str_eq(client_endpoint(c), alive.endpoint);
+        client_close(c);
+    }
+    server_stop(&alive);
+    close(fd);
 }
 
 Test(client, an_unreachable_server_fails_at_the_deadline)
