@@ -125,6 +125,16 @@ bool options_integer_parse(const char *text, int64_t *ret_value)
     return !plain.has_overflowed && number_parse_int(digits, base, ret_value, &why);
 }
 
+static bool bound_append(struct error *error, const struct flag *flag, uint64_t bound)
+{
+    enum { NS_PER_MS = 1000000 };
+    char text[DURATION_TEXT_BYTES];
+    if (flag->type != FLAG_DURATION)
+        return error_append(error, " %" PRIu64, bound);
+    duration_format(text, min_u64(bound, INT64_MAX / NS_PER_MS) * NS_PER_MS);
+    return error_append(error, " %s", text);
+}
+
 static bool set_single(struct options *o, const struct flag *flag, const char *text,
                        const char *origin, struct error *error)
 {
@@ -155,7 +165,9 @@ static bool set_single(struct options *o, const struct flag *flag, const char *t
         return set_clamped(o, flag, value, origin, error);
     if (status == FLAG_OUT_OF_BOUNDS) {
         refuse(error, origin, flag, text, "is not between");
-        return error_append(error, " %" PRIu64 " and %" PRIu64, flag->min, flag->max);
+        bound_append(error, flag, flag->min);
+        error_append(error, " and");
+        return bound_append(error, flag, flag->max);
     }
     flag_store(flag, &value, o);
     return true;
@@ -560,13 +572,34 @@ void options_done(struct options *o)
     arena_done(&o->texts);
 }
 
+/* Returns the first flag from position `from` that has the same tag and reason as `flag`. */
+static size_t same_reason_find(const struct flag *flag, size_t from)
+{
+    const struct flag *const *all = options_flags.flags;
+    while (from < options_flags.count &&
+           (all[from]->tag != flag->tag || strcmp(all[from]->help, flag->help) != 0))
+        from++;
+    return from;
+}
+
+/* Prints each reason once, followed by its flags. */
 static void print_tagged(int fd, int tag, const char *heading)
 {
+    enum { COLUMNS = 100 };
     dprintf(fd, "\n%s:\n", heading);
     for (size_t i = 0; i < options_flags.count; i++) {
-        if (options_flags.flags[i]->tag == tag)
-            dprintf(fd, "  --%-28s %s\n", options_flags.flags[i]->name,
-                    options_flags.flags[i]->help);
+        const struct flag *flag = options_flags.flags[i];
+        if (flag->tag != tag || same_reason_find(flag, 0) != i)
+            continue;
+        int column = dprintf(fd, "  %s:  --%s", flag->help, flag->name);
+        for (size_t k = i; (k = same_reason_find(flag, k + 1)) < options_flags.count;) {
+            const char *name = options_flags.flags[k]->name;
+            if (column + (int)(strlen(", --") + strlen(name)) < COLUMNS)
+                column += dprintf(fd, ", --%s", name);
+            else
+                column = dprintf(fd, ",\n    --%s", name);
+        }
+        dprintf(fd, "\n");
     }
 }
 
@@ -576,14 +609,17 @@ void options_print_help(int fd)
             "usage: holdfastd [flags]\n\n"
             "Runs a member of a Holdfast cluster. Accepts etcd's flags and their ETCD_ variables."
             "\n\n");
+    dprintf(fd, "  --%-28s print the Holdfast version and the etcd API version\n", "version");
+    const struct options_subject *next = options_subjects;
     for (size_t i = 0; i < options_flags.count; i++) {
         const struct flag *flag = options_flags.flags[i];
         if (flag->tag == OPTIONS_IGNORED || flag->tag == OPTIONS_REFUSED)
             continue;
+        if (next->heading && strcmp(flag->name, next->first_flag) == 0)
+            dprintf(fd, "\n%s:\n", next++->heading);
         dprintf(fd, "  --%-28s %s%s%s%s\n", flag->name, flag->help, flag->initial[0] ? " (" : "",
                 flag->initial, flag->initial[0] ? ")" : "");
     }
-    dprintf(fd, "  --%-28s print the Holdfast version and the etcd API version\n", "version");
     print_tagged(fd, OPTIONS_IGNORED, "Accepted without effect");
     print_tagged(fd, OPTIONS_REFUSED, "Refused unless set to their default value");
     dprintf(

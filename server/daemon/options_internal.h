@@ -17,6 +17,14 @@ enum options_tag {
 
 extern const struct flag_set options_flags;
 
+/* A heading in the help. It covers options_flags from `first_flag` up to the next heading. */
+struct options_subject {
+    const char *heading;
+    const char *first_flag;
+};
+
+extern const struct options_subject options_subjects[]; /* in that order; ends with NULLs */
+
 /* Returns the most similar known flag name. */
 static inline const char *options_flag_nearest(struct slice name)
 {

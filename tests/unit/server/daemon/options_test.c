@@ -1,4 +1,5 @@
 #include <criterion/criterion.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "server/daemon/options_internal.h"
@@ -152,6 +153,7 @@ Test(options, errors_explain_the_problem)
     static const struct {
         const char *first, *second, *expected;
     } rows[] = {
+        { "--backup-base-interval=1ms", NULL, "not between 1s and " },
         { "--heartbeat-interval=0", NULL, "not between 1 and 10000" },
         { "--heartbeat-interval=ten", NULL, "not a non-negative integer" },
         { "--heartbeat-interval=10x", NULL, "not a non-negative integer" },
@@ -310,7 +312,7 @@ Test(options, every_flag_is_found_and_is_its_own_nearest_match)
     cr_assert_null(flags_find(&options_flags, slice_of_text("")));
 }
 
-Test(options, help_lists_ignored_flags_separately)
+Test(options, help_groups_flags_by_subject_and_lists_ignored_ones_separately)
 {
     int ends[2];
     cr_assert_eq(pipe(ends), 0);
@@ -323,6 +325,12 @@ Test(options, help_lists_ignored_flags_separately)
     text[n] = '\0';
     const char *ignored = strstr(text, "Accepted without effect:");
     cr_assert(ignored);
+    for (const struct options_subject *s = options_subjects; s->heading; s++) {
+        char start[128];
+        snprintf(start, sizeof start, "\n%s:\n  --%s ", s->heading, s->first_flag);
+        cr_assert(strstr(text, start), "%s", start);
+    }
+    cr_assert(strstr(ignored, "self-tuning:  --max-snapshots, --max-wals,"));
     cr_assert_lt(strstr(text, "--listen-client-urls"), ignored);
     cr_assert_gt(strstr(text, "--max-wals"), ignored);
 }
