@@ -249,7 +249,7 @@ static bool are_comparable(const struct data_dir_info *a, const struct data_dir_
         a->log.history == b->log.history || a->log.history == 0 || b->log.history == 0;
     return (is_same_history && epoch_of(a->last.term) == epoch_of(b->last.term)) ||
            error_set(error,
-                     "%s and %s belong to different histories or epochs, for example because one "
+                     "%s and %s belong to different timelines, for example because one "
                      "was forced, promoted or restored. Each may have writes that the other lacks. "
                      "Pass only the directories of the cluster that clients used last; with "
                      "--repository, the command checks that choice",

@@ -56,7 +56,7 @@ const char *node_refusal_if_removed(struct node *node, const struct peer_hello *
     bool is_fenced = hello->epoch < epoch_of(node->status.term);
     if (hello->epoch > epoch_of(node->status.term)) {
         *ret_why = PEER_REJECTION_TEMPORARY;
-        return "it has removed a member with this ID, but its data is from an earlier epoch";
+        return "it has removed a member with this ID, but its data is from an earlier timeline";
     }
     if (is_fenced && node_succession_is_undecided(node)) {
         *ret_why = PEER_REJECTION_TEMPORARY;

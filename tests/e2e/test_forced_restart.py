@@ -93,7 +93,7 @@ def test_recover_plan_does_not_compare_terms_across_epochs():
         forced.flags.append("--force-new-cluster")
         forced.start().wait_for("this member is now the only member").stop()
         plan = ctl("recover", "plan", forced.data_dir, *(node.data_dir for node in others), check=False)
-        assert "different histories or epochs" in plan and "quorum" not in plan
+        assert "different timelines" in plan and "quorum" not in plan
 
 
 def test_recover_plan_does_not_advise_forcing_a_restored_directory(archived, repository):

@@ -15,7 +15,7 @@ from harness.metrics import metric
 from harness.standby import restore, timelines
 
 NEWER_USERS = "a member has newer users or roles"
-LATER_EPOCH = "a member has a later epoch"
+LATER_EPOCH = "a member is on a newer timeline"
 
 
 def post(node, path, body, token=""):
@@ -155,7 +155,7 @@ def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path):
     standby.stop()
     member.stop()
     junk.unlink()
-    standby.start().wait_for("ends before this standby's minimum recovery point")
+    standby.start().wait_for("ends before changes that this standby knows of")
     assert not is_open(standby)
     member.start()
     wait_until(lambda: is_open(standby), "the standby did not reopen")

@@ -17,7 +17,7 @@ from harness.cluster import (HOLDFASTCTL, WAIT_S, Cluster, Node, control, ctl, f
 from harness.metrics import metric
 from harness.standby import ALLOW, restore, timelines
 
-ROLLED_BACK = "ends before this standby's minimum recovery point"
+ROLLED_BACK = "ends before changes that this standby knows of"
 NOT_LATER = "does not continue this standby's data"
 AWAITS_MEMBER = "will serve clients once a member confirms"
 NO_AUTH = "serves no clients, because authentication is disabled"
@@ -474,6 +474,6 @@ def test_a_member_does_not_confirm_an_initial_copy_of_another_restore(site, tmp_
     while applied(member) < end:
         site.put("current")
     site.standby.start()
-    wait_until(lambda: "a member has a later epoch" in site.standby.log or "caught-up" in site.standby.log,
+    wait_until(lambda: "a member is on a newer timeline" in site.standby.log or "caught-up" in site.standby.log,
                "the standby did not contact the member")
     assert metric(site.standby, "holdfast_auth_state_known") == 0

@@ -221,7 +221,7 @@ def test_a_superseded_cluster_gives_no_restore_point(root):
         mark = ["backup", "mark", "stale", "--endpoints", old.endpoint, "--repository", url, "--archive-timeout=1s"]
         flags, old.flags = old.flags, old.flags[:4]
         old.start().wait_ready()
-        assert "another history or epoch than --endpoints" in ctl(*mark, check=False)
+        assert "not the timeline of the cluster at --endpoints" in ctl(*mark, check=False)
         old.stop()
         old.flags = flags
         old.start().wait_for(FENCED)

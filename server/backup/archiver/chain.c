@@ -321,7 +321,7 @@ static void verdict_execute(struct archive *a, uint64_t now_ms)
         observe(a, now_ms);
         break;
     case CHAIN_NEW_EPOCH:
-        LOG_WARNF("beginning a new epoch, in order to supersede the current timeline",
+        LOG_WARNF("preparing to supersede the current timeline",
                   log_number("timeline", c->head.current.number));
         epoch_begin(a);
         break;

@@ -43,7 +43,7 @@ static bool find_run(struct repository_job *job)
     struct scan_result found;
     struct timeline_id timeline;
     if (!timeline_id_parse(d->slot.timeline, &timeline))
-        return error_set(&job->error, "the replication slot names no timeline");
+        return error_set(&job->error, "the cluster has no timeline in this repository");
     if (!scan_timeline(job, &timeline, &from, &found))
         return false;
     if (d->slot.base_index == 0 && found.has_timeline && found.has_base) {

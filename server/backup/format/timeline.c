@@ -29,7 +29,7 @@ struct timeline_summary timeline_summarize(const struct timeline_record *timelin
     bool is_first = !timeline->continues && timeline->number == timeline_number(&timeline->id);
     log_time_format(timeline->began_ms, time);
     snprintf(summary.text, sizeof summary.text, "timeline %" PRIu32 " (%s by %s, %s, at %s)",
-             timeline->number, is_first ? epoch_reason_name(timeline->reason) : "continuation",
+             timeline->number, is_first ? epoch_reason_name(timeline->reason) : "continued",
              timeline->writer, timeline->writer_url, time);
     return summary;
 }

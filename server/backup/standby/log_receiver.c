@@ -171,7 +171,7 @@ static const char *why_rejected(const struct log_receiver *t)
         return "its log is not known to continue this standby's data";
     const struct lineage floor = node_lineage_required(t->options.node).id;
     if (t->has_history && lineage_compare(&t->history, &floor) == LINEAGE_NOT_LATER)
-        return "its epoch has been superseded";
+        return "its cluster has been superseded";
     return NULL;
 }
 

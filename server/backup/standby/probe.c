@@ -69,9 +69,9 @@ void probe_record(struct probe *p, const char *url, const struct peer_log_respon
     if (!lacks_auth(p, &report) || !is_new(p, &report))
         return;
     if (order == LINEAGE_LATER) {
-        LOG_WARNF(
-            "a member has a later epoch: this standby serves no clients until it has caught up",
-            log_text("url", url));
+        LOG_WARNF("a member is on a newer timeline: this standby serves no clients until it has "
+                  "caught up",
+                  log_text("url", url));
         clients_refuse(p, &report);
     } else if (node_auth_refusal(p->node) == ETCD_E_AUTH_UNKNOWN) {
         point_raise(p, &report); /* not serving yet, so there is no grace period */

@@ -265,14 +265,14 @@ static void on_end(struct standby *s, uint64_t now_ms)
         node_follow_on_caught_up(s->config->node);
     /* a successor may be lost between its base backup and its first segment */
     if (s->seeks_base && !node_min_point_is_reached(s->config->node))
-        copy_request(s, "the log ends before this standby's minimum recovery point; restarting "
+        copy_request(s, "the log ends before changes that this standby knows of; restarting "
                         "with a new copy");
     if (is_rolled_back(s) && trails_member(s, now_ms)) {
         s->job.not_before_ms = now_ms + ROLE_POLL_MS;
         return;
     }
     if (is_rolled_back(s)) {
-        standby_fail(s, "the archive ends before this standby's minimum recovery point, and may "
+        standby_fail(s, "the archive ends before changes that this standby knows of, and may "
                         "have been rolled back: clients are not served");
         return;
     }
@@ -500,7 +500,7 @@ static void backfill_done(struct repository_job *job, bool ok)
     backfill_end(&s->backfill);
     s->empty_polls = 0; /* the end of the archive must be confirmed again */
     if (!ok) {
-        LOG_WARNF("cannot backfill the archive with changes that only this standby has",
+        LOG_WARNF("cannot archive the changes that only this standby has",
                   log_text("why", s->job.error.message));
         s->backfill_ms = io_now_ms(s->config->io) + BACKFILL_RETRY_MS;
     }

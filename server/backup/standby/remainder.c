@@ -64,8 +64,7 @@ enum remainder_err remainder_check(struct remainder *m, struct repository *r, st
     if ((m->log->history == 0 || m->log->history == m->current.history) &&
         epoch_of(local_last(m->log).term) == m->current.epoch)
         return REMAINDER_OK;
-    return FAIL(error, REMAINDER_FOREIGN,
-                "%s is current, and belongs to another history or epoch than this member's log",
+    return FAIL(error, REMAINDER_FOREIGN, "%s is current, and does not continue this member's log",
                 timeline_summarize(&m->current).text);
 }
 

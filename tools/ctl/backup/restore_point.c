@@ -120,7 +120,7 @@ static bool is_in_timeline(struct source *s, const struct lineage *origin)
     if (fetch_timeline(s->repository, &s->catalog.timeline.id, &t, &s->error) != FETCH_OK)
         return false;
     return (origin->history == t.history && origin->epoch == t.epoch) ||
-           error_set(&s->error, "%s belongs to another history or epoch than --endpoints",
+           error_set(&s->error, "%s is not the timeline of the cluster at --endpoints",
                      timeline_summarize(&t).text);
 }
 

@@ -36,7 +36,7 @@ static bool request_send(const struct ctl *ctl, struct promotion *p)
                 "a member, and this repository cannot fence it.\n",
                 r->archive_silent_ms / 1000);
     if (r->is_below_min_point && request.without_archive)
-        fputs("Warning: this standby is behind its minimum recovery point, so the new cluster may "
+        fputs("Warning: this standby lacks changes that it knows of, so the new cluster may "
               "accept revoked credentials. Review its users and roles before clients connect.\n",
               ctl->errors);
     holdfastpb__standby_response__free_unpacked(r, NULL);
