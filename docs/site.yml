@@ -28,8 +28,8 @@ nav:
       - Example application: examples/forum/README.md
       - 论坛示例: examples/forum/README.zh.md
   - How-to guides:
-      - Practise a procedure: docs/practice.md
       - Installing: docs/install.md
+      - Set up a cluster: docs/how-to/set-up-a-cluster.md
       - Running on Kubernetes: docs/kubernetes.md
       - kubeadm: docs/kubeadm.md
       - Migrating from etcd: docs/moving-from-etcd.md
@@ -39,7 +39,7 @@ nav:
       - Sizing: docs/sizing.md
       - Monitoring: docs/monitoring.md
       - Securing a cluster: docs/security.md
-      - Enable authentication: docs/how-to/enable-authentication.md
+      - Add an application: docs/how-to/add-an-application.md
       - Renew a certificate: docs/how-to/renew-certificates.md
       - Revoke a certificate: docs/how-to/revoke-a-certificate.md
       - Issue JWTs: docs/how-to/issue-jwts.md
@@ -54,7 +54,7 @@ nav:
       - Recover from a full quota: docs/how-to/free-space.md
       - Recover from quorum loss: docs/how-to/recover-from-quorum-loss.md
       - Backups: docs/backup.md
-      - Set up a backup: docs/how-to/set-up-a-backup.md
+      - Test and prune the backup: docs/how-to/verify-backups.md
       - Automatic restore: docs/automatic-restore.md
       - Restore deleted keys: docs/how-to/restore-deleted-keys.md
       - Undelete a Kubernetes namespace: docs/kubernetes-undelete.md
@@ -65,6 +65,7 @@ nav:
       - Disaster recovery: docs/recovery.md
       - Set up standbys: docs/how-to/set-up-standbys.md
       - Fail over: docs/how-to/fail-over.md
+      - Fail back: docs/how-to/fail-back.md
       - Switch over: docs/how-to/switch-over.md
       - Reporting a vulnerability: SECURITY.md
   - Reference:

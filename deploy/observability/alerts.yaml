@@ -320,7 +320,7 @@ groups:
           ) > 7 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "the backup has not been verified for a week: check that the recovery key is still available"
+          summary: "the backup has not been verified for a week: check the holdfast-backup jobs"
           runbook: docs/runbook.md#holdfastarchiveunverified
 
       - alert: HoldfastWitnessUnusable

@@ -52,7 +52,7 @@ def test_every_guide_is_followed():
     assert {page.stem for page in DOCS.glob("how-to/*.md")} <= followed
 
 
-def test_restore_failover_and_failback(prod):
+def test_restore(prod):
     assert "nothing was changed" in prod.call(steps_of("how-to/restore-a-lost-cluster.md")[0].command)[1]
     prod.sh("holdfastctl blame greeting", "… put …")
     prod.on(MEMBERS, f"{CRASH}; {WIPE}")
@@ -62,6 +62,8 @@ def test_restore_failover_and_failback(prod):
     prod.sh("holdfastctl survive", HEALTHY)
     prod.sh("! grep -r AGE-SECRET /srv/machines/*/etc/holdfast")
 
+
+def test_failover_and_failback(prod):
     prod.follow("set-up-standbys")
     prod.sh("! grep -r $(tail -n 1 prod/operator/recovery.key) /srv/machines/*/etc/holdfast")
     prod.on(MEMBERS, CRASH)

@@ -1,20 +1,23 @@
-"""The package on three machines with a real systemd. Runs the commands in docs/install.md, and checks that
+"""The package on three machines with a real systemd. Runs the commands of the manual, and checks that
 members and timers work within the restrictions of their units. `make test-systemd` builds the package
 first."""
 
-import re
 import shutil
 
 import pytest
 
 from artifacts import HOST_ARCH, artifact, commands_after, older, package
 from harness.cluster import wait_until
+from harness.deployment import QUERY, without_s3
 from harness.disks import damage_store
+from harness.pages import steps_of
 from machines import booted
 
 CONFIGURATION = "/etc/holdfast/holdfast.yaml"
 DROP_IN = "/etc/systemd/system/holdfast.service.d"
 WATCHDOG_S = 3
+START = "systemctl enable --now --no-block holdfast"
+TIMERS = "systemctl enable --now holdfast-backup@{check,drill,prune}.timer"
 
 
 def show(machine, name):
@@ -40,9 +43,25 @@ def edit_unit(machine, line):
     machine.sh(f"mkdir -p {DROP_IN}; printf '[Service]\n{line}\n' >>{DROP_IN}/override.conf; systemctl daemon-reload")
 
 
+def configure(machine):
+    """Edits the packaged file by hand, for a cluster without TLS."""
+    machine.sh(f"sed -i -e 's|^name:.*|name: {machine.name}|' -e '/^[a-z-]*-urls:/s|//[^:]*|//{machine.address}|' {CONFIGURATION}")
+
+
+def follow(machine, steps):
+    for step in steps:
+        if QUERY.match(step.command):
+            wait_until(lambda: machine.succeeds(step.command), step.command)
+        step.check(machine.sh(step.command))
+
+
+def guide(name):
+    return steps_of(f"how-to/{name}.md", without_s3)
+
+
 def start(machines):
     for machine in machines:
-        machine.sh(commands_after("**4. Start it**"))
+        machine.sh(START)
     for machine in machines:
         wait_serving(machine)
 
@@ -52,7 +71,7 @@ def debian(tmp_path_factory):
     with booted(tmp_path_factory.mktemp("machines")) as machines:
         for machine in machines:
             shutil.copy(package(), machine.path("/root"))
-            machine.sh(commands_after("**2. Install it**"), online=True)
+            machine.sh(commands_after("## Install the package"), online=True)
             machine.sh("cp -a /etc/holdfast as-installed")
             assert show(machine, "ActiveState") == "inactive"
         yield machines
@@ -62,26 +81,26 @@ def debian(tmp_path_factory):
 def machines(debian):
     """The machines, configured but not yet started."""
     for machine in debian:
-        machine.sh(commands_after("**3. Configure it**").replace(
-            "NAME=n1 IP=10.0.0.1", f"NAME={machine.name} IP={machine.address}"))
+        configure(machine)
+    debian[0].sh("install -d -o holdfast -g holdfast /srv/backup/prod")
     yield debian
     for machine in debian:
         print(machine.sh("journalctl -n 40 -o cat -u 'holdfast*'"))  # shown if the test has failed
         machine.sh(f"""systemctl stop 'holdfast*'
-            rm -rf /etc/holdfast /var/lib/holdfast {DROP_IN}
+            rm -rf /etc/holdfast /var/lib/holdfast {DROP_IN} /srv/backup/* prod .config/holdfast
             cp -a as-installed /etc/holdfast
             systemctl daemon-reload
             systemctl reset-failed""")
 
 
-def test_the_install_guide_produces_a_working_cluster(machines):
+def test_a_cluster_starts_and_survives_a_reboot(machines):
     first = machines[0]
-    first.sh(commands_after("**4. Start it**"))
+    first.sh(START)
     wait_until(lambda: show(first, "StatusText") == "Waiting for a leader and a quorum")
     assert show(first, "ActiveState") == "activating"
     start(machines)
     assert show(first, "StatusText") == "Serving clients"
-    assert first.sh(commands_after("**5. Use it**")).endswith("greeting\nhello")
+    assert first.sh("holdfastctl put greeting hello; holdfastctl get greeting").endswith("greeting\nhello")
     assert "control.sock" in first.sh("sudo holdfastctl endpoint status")
     first.reboot()
     wait_serving(first)
@@ -164,16 +183,15 @@ def test_a_member_restarts_itself_for_a_repair(machines):
 
 def test_tls_audit_logs_and_a_key_as_credential(machines):
     first = machines[0]
-    first.sh(commands_after("## With TLS"))
+    first.sh(guide("set-up-a-cluster")[0].command)
     for machine, audit in zip(machines, ("/var/log/holdfast/audit.log", "journald", "syslog")):
-        first.sh(f"scp certs/ca.crt certs/{machine.name}.* {machine.address}:")
-        machine.sh(f"NAME={machine.name}\n" + commands_after("Copy `ca.crt`"))
+        first.sh(f"tar -cC prod/{machine.name} --group holdfast . | ssh {machine.address} tar -xC /etc/holdfast")
         machine.sh("openssl rand -hex 32 | systemd-creds encrypt --name=holdfast-key - /etc/holdfast/key.cred")
         edit_unit(machine, "LoadCredentialEncrypted=holdfast-key:/etc/holdfast/key.cred")
         add_setting(machine, "encryption-key: credential:holdfast-key")
         add_setting(machine, f"audit-log: {audit}")
     start(machines)
-    client = commands_after("In step 5")
+    client = "HOLDFASTCTL_CONTEXT=prod/operator "
     first.sh(client + "holdfastctl rolling-restart --unit holdfast")
     for machine in machines:
         first.sh(client + f"holdfastctl --endpoints https://{machine.address}:2379 put audited a-secret-value")
@@ -183,27 +201,18 @@ def test_tls_audit_logs_and_a_key_as_credential(machines):
         assert "without TLS" not in log(machine)
 
 
-def test_a_backup_and_its_timers(machines):
-    """root sets up the backup, and runs commands on it between the timers' runs."""
-    first = machines[0]
-    backup = "holdfastctl backup --repository file:///srv/backup"
-    first.sh(f"""chown holdfast: /srv/backup
-        mkfifo typed
-        {backup} init --keys members.keys <>typed | tee printed | grep --line-buffered ^AGE >typed
-        grep '^#\\|^AGE' printed >recovery.key
-        chmod 600 recovery.key""")
+def test_the_guides_for_set_up_backups_and_restore(machines):
+    first, second, _ = machines
+    follow(first, guide("set-up-a-cluster"))
+    second.sh("systemctl is-active holdfast-backup@verify.timer; systemctl start holdfast-backup@verify")
+    assert first.sh("find /srv/backup -path '*/verifications/*'")
     for machine in machines:
-        first.sh(f"scp members.keys {machine.address}:/etc/holdfast")
-        machine.sh(f"chown holdfast /etc/holdfast/members.keys; sed -i 's/^#backup-keys/backup-keys/' {CONFIGURATION}")
-        add_setting(machine, "backup-repository: file:///srv/backup")
-    start(machines)
-    first.sh("holdfastctl put a b")
-    wait_until(lambda: first.succeeds(f"{backup} verify --keys recovery.key"), "nothing is archived")
-    first.sh(commands_after("If the backup is encrypted"))
-    timers = commands_after("enable the timers")
-    first.sh(timers)
-    for unit in re.findall(r"holdfast-backup@\w+", timers):
-        first.sh(f"systemctl start $(systemctl show -P Triggers {unit}.timer)")
+        machine.sh("systemctl stop holdfast; rm -r /var/lib/holdfast/data")
+    second.sh("rmdir /var/lib/holdfast")
+    follow(first, guide("restore-a-lost-cluster"))
+    for machine in machines:
+        wait_serving(machine)
+    follow(first, steps_of("how-to/verify-backups.md", lambda text: text.replace("10.0.0.9", second.address)))
 
 
 def test_upgrade_and_removal(machines, tmp_path):
@@ -218,7 +227,7 @@ def test_upgrade_and_removal(machines, tmp_path):
     first.sh("holdfastctl rolling-restart --unit holdfast")
     assert all(show(machine, "MainPID") != pid for machine, pid in zip(machines, before))
 
-    first.sh(commands_after("enable the timers"))
+    first.sh(TIMERS)
     first.sh("apt-get remove -y holdfast")
     assert first.sh("systemctl list-units --no-legend 'holdfast*'") == ""
     first.sh("apt-get purge -y holdfast")
@@ -233,9 +242,9 @@ def test_the_tarball_replaces_the_package(machines):
     last.sh("apt-get purge -y holdfast")
     shutil.copy(artifact(f"holdfast-*-{HOST_ARCH}.tar.gz"), last.path("/root"))
     last.sh(commands_after("On any other distribution"))
-    last.sh(commands_after("**3. Configure it**").replace("n1 IP=10.0.0.1", f"n3 IP={last.address}"))
+    configure(last)
     start(machines)
-    assert last.sh(commands_after("**5. Use it**")).endswith("greeting\nhello")
+    assert last.sh("holdfastctl put greeting hello; holdfastctl get greeting").endswith("greeting\nhello")
 
     last.sh(commands_after("On any other distribution"))  # an upgrade
     assert "name: n3" in last.path(CONFIGURATION).read_text()

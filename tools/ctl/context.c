@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "server/daemon/options.h"
+#include "tools/ctl/backup/new_member.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/region.h"
 
@@ -137,12 +138,13 @@ static void context_of_node(const struct options *node, struct context *ret_cont
 
 /* ---- applying a context ---- */
 
-/* Returns NULL if there is none. */
-static const char *default_dir(char user_dir[PATH_MAX])
+/* Returns NULL if there is none. A restore of the local node ignores the user's context. */
+static const char *default_dir(const struct ctl_args *args, char user_dir[PATH_MAX])
 {
     char path[PATH_MAX];
     const char *home = getenv("HOME");
-    if (home != NULL && file_find(home, ".config/holdfast", user_dir))
+    if (home != NULL && !ctl_flag_is_given(args, &new_member_unit_flag) &&
+        file_find(home, ".config/holdfast", user_dir))
         return user_dir;
     bool has_file = file_find(CONTEXT_NODE_DIR, CONTEXT_FILE, path) ||
                     file_find(CONTEXT_NODE_DIR, CONTEXT_NODE_FILE, path);
@@ -187,7 +189,8 @@ bool ctl_context_apply(struct ctl *ctl, struct ctl_error *ret_error)
     bool has_server = ctl_flag_is_given(args, &ctl_endpoints_flag) ||
                       ctl_flag_is_given(args, &ctl_socket_flag) ||
                       ctl_flag_is_given(args, &ctl_discovery_srv_flag);
-    const char *dir = is_named ? ctl_flag_text(args, &ctl_context_flag) : default_dir(user_dir);
+    const char *dir =
+        is_named ? ctl_flag_text(args, &ctl_context_flag) : default_dir(args, user_dir);
     if (dir == NULL || args->command->ignores_context)
         return true;
     bool is_read = dir_read(dir, &context, &node, ret_error);

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "server/daemon/options.h"
 #include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/cli/control.h"
 #include "tools/ctl/cli/discovery.h"
@@ -69,8 +70,9 @@ static bool args_parse(struct ctl *ctl, const struct slice *words, size_t count,
 static bool server_choose(struct ctl *ctl, struct ctl_error *ret_error)
 {
     return prefix_into_apply(&ctl->args, ret_error) && ctl_context_apply(ctl, ret_error) &&
-           ctl_control_choose(ctl, ret_error) && ctl_discovery_choose(ctl, ret_error) &&
-           ctl_credentials_parse(ctl, ret_error) && ctl_region_choose(ctl, ret_error);
+           ctl_control_choose(ctl, ctl->node ? ctl->node->control_socket : NULL, ret_error) &&
+           ctl_discovery_choose(ctl, ret_error) && ctl_credentials_parse(ctl, ret_error) &&
+           ctl_region_choose(ctl, ret_error);
 }
 
 static enum ctl_exit run(struct ctl *ctl, const struct slice *words, size_t count)

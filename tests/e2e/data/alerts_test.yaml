@@ -429,7 +429,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: kv}
             exp_annotations:
-              summary: 'the backup has not been verified for a week: check that the recovery key is still available'
+              summary: 'the backup has not been verified for a week: check the holdfast-backup jobs'
               runbook: docs/runbook.md#holdfastarchiveunverified
 
   - name: one member has the anomaly alarm, and another has counted an anomaly

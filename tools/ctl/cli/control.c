@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "rpc/wire/addr.h"
-#include "server/daemon/options.h"
 
 static bool is_listening(const char *path)
 {
@@ -29,7 +28,7 @@ static void use(struct ctl *ctl, const char *path, const char *name)
     ctl->args.endpoint_count = 1;
 }
 
-bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error)
+bool ctl_control_choose(struct ctl *ctl, const char *default_path, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &ctl->args;
     const char *path = ctl_flag_text(args, &ctl_socket_flag);
@@ -40,8 +39,8 @@ bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error)
                            ctl_flag_is_given(args, &ctl_cert_flag) ||
                            ctl_flag_is_given(args, &ctl_auth_jwt_token_flag) ||
                            ctl_flag_is_given(args, &ctl_discovery_srv_flag);
-        if (!is_explicit && ctl->node && is_listening(ctl->node->control_socket))
-            use(ctl, ctl->node->control_socket, "");
+        if (!is_explicit && default_path && is_listening(default_path))
+            use(ctl, default_path, "");
         return true;
     }
     if (ctl_flag_is_given(args, &ctl_endpoints_flag))

@@ -8,8 +8,8 @@
 
 #include "tools/ctl/cli/run.h"
 
-/* Makes the control socket the only endpoint if --socket is given, or if the context is a running
- * node whose socket this user may open, and no flag names an endpoint or a user. */
-bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error);
+/* Makes the control socket the only endpoint if --socket is given, or if this user may connect to
+ * default_path (NULL: none), and no flag names an endpoint or a user. */
+bool ctl_control_choose(struct ctl *ctl, const char *default_path, struct ctl_error *ret_error);
 
 #endif
