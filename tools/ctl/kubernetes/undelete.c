@@ -14,8 +14,7 @@
 #include "tools/ctl/kubernetes/selection.h"
 
 const struct flag undelete_namespace_flag =
-    FLAG("kubernetes-namespace", FLAG_TEXT, "",
-         "restore this deleted Kubernetes namespace (requires --into)");
+    FLAG("kubernetes-namespace", FLAG_TEXT, "", "restore this deleted Kubernetes namespace");
 const struct flag undelete_object_flag =
     FLAG("kubernetes-object", FLAG_TEXT, "",
          "restore only this object of the namespace, and its dependents: deployments/web");

@@ -165,7 +165,7 @@ Test(options, errors_explain_the_problem)
         { "--name", NULL, "--name requires a value" },
         { "--listen-client-urls=", NULL, "must not be empty" },
         { "--listen-peer-urls=1,2,3,4,5,6,7,8,9,0,a,b,c,d,e,f,g", NULL, "more than 16" },
-        { "--initial-cluster-state=old", NULL, "new or existing" },
+        { "--initial-cluster-state=old", NULL, "new, existing or primary" },
         { "--log-level=loud", NULL, "debug, info, warn, error" },
         { "--log-format=xml", NULL, "json or console" },
         { "--nme=x", NULL, "did you mean --name?" },
