@@ -28,8 +28,8 @@ nav:
       - Example application: examples/forum/README.md
       - 论坛示例: examples/forum/README.zh.md
   - How-to guides:
-      - Practise a procedure: docs/practice.md
       - Installing: docs/install.md
+      - Set up a cluster: docs/how-to/set-up-a-cluster.md
       - Running on Kubernetes: docs/kubernetes.md
       - kubeadm: docs/kubeadm.md
       - Migrating from etcd: docs/moving-from-etcd.md
@@ -39,7 +39,7 @@ nav:
       - Sizing: docs/sizing.md
       - Monitoring: docs/monitoring.md
       - Securing a cluster: docs/security.md
-      - Enable authentication: docs/how-to/enable-authentication.md
+      - Add an application: docs/how-to/add-an-application.md
       - Renew a certificate: docs/how-to/renew-certificates.md
       - Revoke a certificate: docs/how-to/revoke-a-certificate.md
       - Issue JWTs: docs/how-to/issue-jwts.md
@@ -54,7 +54,7 @@ nav:
       - Recover from a full quota: docs/how-to/free-space.md
       - Recover from quorum loss: docs/how-to/recover-from-quorum-loss.md
       - Backups: docs/backup.md
-      - Set up a backup: docs/how-to/set-up-a-backup.md
+      - Test and prune the backup: docs/how-to/verify-backups.md
       - Automatic restore: docs/automatic-restore.md
       - Restore deleted keys: docs/how-to/restore-deleted-keys.md
       - Undelete a Kubernetes namespace: docs/kubernetes-undelete.md
@@ -65,6 +65,7 @@ nav:
       - Disaster recovery: docs/recovery.md
       - Set up standbys: docs/how-to/set-up-standbys.md
       - Fail over: docs/how-to/fail-over.md
+      - Fail back: docs/how-to/fail-back.md
       - Switch over: docs/how-to/switch-over.md
       - Reporting a vulnerability: SECURITY.md
   - Reference:
@@ -74,7 +75,7 @@ nav:
       - holdfast-bench: reference/holdfast-bench.md
       - holdfast-check: reference/holdfast-check.md
       - Compatibility with etcd: docs/compatibility.md
-      - Resource limits: docs/limits.md
+      - Limits: docs/limits.md
       - The lifecycle of a node: docs/lifecycle.md
       - Glossary: docs/glossary.md
       - Changelog: CHANGELOG.md
@@ -88,14 +89,18 @@ nav:
       - Releasing: docs/internals/releasing.md
       - Architecture: ARCHITECTURE.md
       - Decisions: docs/internals/decisions.md
-      - Invariants: docs/invariants.md
+      - Invariants: docs/internals/invariants.md
       - Consensus: docs/internals/consensus.md
       - Storage: docs/internals/storage.md
       - Formats: docs/internals/formats.md
       - The node: docs/internals/node.md
       - API internals: docs/internals/api-internals.md
+      - Resource bounds: docs/internals/limits.md
+      - Threats to the repository: docs/internals/repository-threats.md
+      - Terms in the code: docs/internals/glossary.md
+      - Benchmarks: docs/internals/benchmarks.md
       - Testing: docs/internals/testing.md
-      - Jepsen-style testing: docs/jepsen.md
+      - Jepsen-style testing: docs/internals/jepsen.md
       - Known etcd bugs: docs/internals/etcd-bugs.md
       - Mutants: docs/internals/mutants.md
       - Coverage of raft/: docs/internals/coverage-raft.md

@@ -125,6 +125,16 @@ bool options_integer_parse(const char *text, int64_t *ret_value)
     return !plain.has_overflowed && number_parse_int(digits, base, ret_value, &why);
 }
 
+static bool bound_append(struct error *error, const struct flag *flag, uint64_t bound)
+{
+    enum { NS_PER_MS = 1000000 };
+    char text[DURATION_TEXT_BYTES];
+    if (flag->type != FLAG_DURATION)
+        return error_append(error, " %" PRIu64, bound);
+    duration_format(text, min_u64(bound, INT64_MAX / NS_PER_MS) * NS_PER_MS);
+    return error_append(error, " %s", text);
+}
+
 static bool set_single(struct options *o, const struct flag *flag, const char *text,
                        const char *origin, struct error *error)
 {
@@ -155,7 +165,9 @@ static bool set_single(struct options *o, const struct flag *flag, const char *t
         return set_clamped(o, flag, value, origin, error);
     if (status == FLAG_OUT_OF_BOUNDS) {
         refuse(error, origin, flag, text, "is not between");
-        return error_append(error, " %" PRIu64 " and %" PRIu64, flag->min, flag->max);
+        bound_append(error, flag, flag->min);
+        error_append(error, " and");
+        return bound_append(error, flag, flag->max);
     }
     flag_store(flag, &value, o);
     return true;
@@ -420,7 +432,7 @@ static bool read_recovery(struct options *o, struct error *error)
 static bool check(struct options *o, struct error *error)
 {
     enum { OPEN_CALLS_MIN = 1024 }; /* with fewer, the reserve for unary calls leaves few streams */
-    static const char *const states[] = { "new", "existing", NULL };
+    static const char *const states[] = { "new", "existing", "primary", NULL };
     static const char *const tls_versions[] = { "", "TLS1.2", "TLS1.3", NULL };
     static const char *const engines[] = { "auto", "io_uring", "epoll", NULL };
     static const char *const consoles[] = { "auto", "on", "off", NULL };
@@ -432,7 +444,7 @@ static bool check(struct options *o, struct error *error)
     if (o->max_open_calls > 0 && o->max_open_calls < OPEN_CALLS_MIN)
         return error_set(error, "--max-open-calls must be 0 or at least %d", OPEN_CALLS_MIN);
     if (!is_one_of(o->initial_cluster_state, states))
-        return error_set(error, "--initial-cluster-state must be new or existing");
+        return error_set(error, "--initial-cluster-state must be new, existing or primary");
     if (!is_one_of(o->tls_min_version, tls_versions) ||
         !is_one_of(o->tls_max_version, tls_versions))
         return error_set(error, "--tls-min-version and --tls-max-version must be TLS1.2 or TLS1.3");
@@ -547,18 +559,47 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
            options_read_root_password(o, error);
 }
 
+bool options_load(struct options *o, const char *path, struct error *error)
+{
+    *o = (struct options){ 0 };
+    arena_init(&o->texts, OPTIONS_VALUE_BYTES_MAX);
+    return set_defaults(o, error) && options_read_file(o, path, error) &&
+           set_derived_defaults(o, error);
+}
+
 void options_done(struct options *o)
 {
     arena_done(&o->texts);
 }
 
+/* Returns the first flag from position `from` that has the same tag and reason as `flag`. */
+static size_t same_reason_find(const struct flag *flag, size_t from)
+{
+    const struct flag *const *all = options_flags.flags;
+    while (from < options_flags.count &&
+           (all[from]->tag != flag->tag || strcmp(all[from]->help, flag->help) != 0))
+        from++;
+    return from;
+}
+
+/* Prints each reason once, followed by its flags. */
 static void print_tagged(int fd, int tag, const char *heading)
 {
+    enum { COLUMNS = 100 };
     dprintf(fd, "\n%s:\n", heading);
     for (size_t i = 0; i < options_flags.count; i++) {
-        if (options_flags.flags[i]->tag == tag)
-            dprintf(fd, "  --%-28s %s\n", options_flags.flags[i]->name,
-                    options_flags.flags[i]->help);
+        const struct flag *flag = options_flags.flags[i];
+        if (flag->tag != tag || same_reason_find(flag, 0) != i)
+            continue;
+        int column = dprintf(fd, "  %s:  --%s", flag->help, flag->name);
+        for (size_t k = i; (k = same_reason_find(flag, k + 1)) < options_flags.count;) {
+            const char *name = options_flags.flags[k]->name;
+            if (column + (int)(strlen(", --") + strlen(name)) < COLUMNS)
+                column += dprintf(fd, ", --%s", name);
+            else
+                column = dprintf(fd, ",\n    --%s", name);
+        }
+        dprintf(fd, "\n");
     }
 }
 
@@ -568,14 +609,17 @@ void options_print_help(int fd)
             "usage: holdfastd [flags]\n\n"
             "Runs a member of a Holdfast cluster. Accepts etcd's flags and their ETCD_ variables."
             "\n\n");
+    dprintf(fd, "  --%-28s print the Holdfast version and the etcd API version\n", "version");
+    const struct options_subject *next = options_subjects;
     for (size_t i = 0; i < options_flags.count; i++) {
         const struct flag *flag = options_flags.flags[i];
         if (flag->tag == OPTIONS_IGNORED || flag->tag == OPTIONS_REFUSED)
             continue;
+        if (next->heading && strcmp(flag->name, next->first_flag) == 0)
+            dprintf(fd, "\n%s:\n", next++->heading);
         dprintf(fd, "  --%-28s %s%s%s%s\n", flag->name, flag->help, flag->initial[0] ? " (" : "",
                 flag->initial, flag->initial[0] ? ")" : "");
     }
-    dprintf(fd, "  --%-28s print the Holdfast version and the etcd API version\n", "version");
     print_tagged(fd, OPTIONS_IGNORED, "Accepted without effect");
     print_tagged(fd, OPTIONS_REFUSED, "Refused unless set to their default value");
     dprintf(

@@ -2,7 +2,7 @@
  *
  * Thread:   that of the repository handle; blocking.
  * Bounds:   memory for one object. Each kind has a size limit, which is checked before the object
- *           is read; a larger one counts as damaged (docs/limits.md).
+ *           is read; a larger one counts as damaged (docs/internals/limits.md).
  * Errors:   a fetch_err, with a message in `error` that names the object. */
 #ifndef SERVER_BACKUP_FORMAT_FETCH_H
 #define SERVER_BACKUP_FORMAT_FETCH_H
@@ -78,5 +78,12 @@ enum fetch_err fetch_base_newest(struct repository *r, const struct timeline_id 
 enum fetch_err fetch_base_rows(struct repository *r, const struct base *base, uint32_t number,
                                uint8_t **ret_chunks, size_t *ret_size, struct error *error)
     MUST_USE;
+
+/* These read a whole encrypted file, and verify its signatures without decrypting it. */
+enum fetch_err fetch_log_authenticate(struct repository *r, const struct timeline_id *timeline,
+                                      struct path_log log, struct segment *ret_segment,
+                                      struct error *error) MUST_USE;
+enum fetch_err fetch_base_rows_authenticate(struct repository *r, const struct base *base,
+                                            uint32_t number, struct error *error) MUST_USE;
 
 #endif

@@ -9,9 +9,6 @@
 
 #include "rpc/wire/addr.h"
 
-static const char default_path[] =
-    "/var/lib/holdfast/data/member/control.sock"; /* deploy/holdfast.yaml */
-
 static bool is_listening(const char *path)
 {
     struct io_addr addr;
@@ -31,7 +28,7 @@ static void use(struct ctl *ctl, const char *path, const char *name)
     ctl->args.endpoint_count = 1;
 }
 
-bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error)
+bool ctl_control_choose(struct ctl *ctl, const char *default_path, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &ctl->args;
     const char *path = ctl_flag_text(args, &ctl_socket_flag);
@@ -39,9 +36,10 @@ bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error)
     if (path[0] == '\0') {
         bool is_explicit = ctl_flag_is_given(args, &ctl_endpoints_flag) ||
                            ctl_flag_is_given(args, &ctl_user_flag) ||
+                           ctl_flag_is_given(args, &ctl_cert_flag) ||
                            ctl_flag_is_given(args, &ctl_auth_jwt_token_flag) ||
                            ctl_flag_is_given(args, &ctl_discovery_srv_flag);
-        if (!is_explicit && geteuid() == 0 && is_listening(default_path))
+        if (!is_explicit && default_path && is_listening(default_path))
             use(ctl, default_path, "");
         return true;
     }

@@ -14,8 +14,7 @@
 #include "tools/ctl/kubernetes/selection.h"
 
 const struct flag undelete_namespace_flag =
-    FLAG("kubernetes-namespace", FLAG_TEXT, "",
-         "restore this deleted Kubernetes namespace (requires --into)");
+    FLAG("kubernetes-namespace", FLAG_TEXT, "", "restore this deleted Kubernetes namespace");
 const struct flag undelete_object_flag =
     FLAG("kubernetes-object", FLAG_TEXT, "",
          "restore only this object of the namespace, and its dependents: deployments/web");
@@ -85,8 +84,6 @@ bool undelete_flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
     struct keys keys;
     if (!keys_make(ctl, &keys, ret_error))
         return false;
-    if (ctl_flag_slice(args, &restore_into_flag).size == 0)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--kubernetes-namespace needs --into");
     if (ctl_flag_is_given(args, &restore_prefix_flag) ||
         ctl_flag_bool(args, &restore_overwrite_flag) ||
         ctl_flag_bool(args, &restore_with_leased_flag))
