@@ -283,7 +283,7 @@ struct survey *survey_open(const struct ctl *ctl, const struct survey_options *o
     struct slice list = ctl_flag_slice(&ctl->args, &ctl_standby_endpoints_flag);
     for (struct slice item; flag_list_next(&list, &item);)
         if (item.size > 0)
-            target_add(s, item, HEALTH_STANDBY_ENDPOINT);
+            target_add(s, slice_trim(item), HEALTH_STANDBY_ENDPOINT);
     return s;
 }
 
