@@ -316,6 +316,9 @@ static bool open_archive(struct daemon *d)
         return d->archive;
     d->log_sender =
         log_sender_open(&(struct log_sender_options){ options.io, options.node, options.keys });
+    urls = &d->options.flags->standby_members; /* the other region, which should follow this one */
+    for (size_t i = 0; d->log_sender && i < urls->count; i++)
+        log_sender_expect(d->log_sender, urls->texts[i]);
     d->monitor.log_sender = d->log_sender;
     return add(d, COMPONENT_LOG_SENDER, &log_sender_component, d->log_sender);
 }

@@ -8,6 +8,8 @@
 #include "base/histogram.h"
 #include "base/number.h"
 #include "base/utf8.h"
+#include "proto/pb_value.h"
+#include "server/backup/format/keys.h"
 #include "server/backup/restore/timestamps.h"
 #include "server/health/internal.h"
 
@@ -206,7 +208,8 @@ static void check_disk_latency(const struct check *c)
         uint64_t us = fsync_p99_us(m->report);
         worst_us = max_u64(worst_us, us);
         if (us == 0)
-            health_note(c, HEALTH_UNKNOWN, "Write a key, and run doctor again.",
+            health_note(c, HEALTH_UNKNOWN,
+                        h->leader ? "Write a key, and run doctor again." : HEALTH_FIX_QUORUM_FIRST,
                         "%s has not written to its journal since it started", m->name);
         else if (us > FSYNC_WARNING_US)
             health_note(c, us > FSYNC_FAILED_US ? HEALTH_FAILED : HEALTH_WARNING,
@@ -443,6 +446,17 @@ static void check_archive(const struct check *c, const Holdfastpb__BackupStats *
     health_note(c, HEALTH_OK, "", "the archive is %" PRIu64 " s behind", b->behind_ms / 1000);
 }
 
+static void check_keys(const struct check *c, const struct health_member *m)
+{
+    const Holdfastpb__SecurityStats *security = m->report ? m->report->security : NULL;
+    if (c->input->keys && security && security->backup_recipients.len > 0 &&
+        !keys_are_used(c->input->keys, slice_of_pb(security->backup_recipients)))
+        health_note(c, HEALTH_FAILED,
+                    "Check --keys. After a rotation, restart the member with the new key file, and "
+                    "run `holdfastctl backup now` (docs/backup.md).",
+                    "%s encrypts the backup to other keys than yours", m->name);
+}
+
 static void check_backups(const struct check *c)
 {
     const struct health *h = c->health;
@@ -458,6 +472,8 @@ static void check_backups(const struct check *c)
         if (m->votes && m->report && !m->report->backup)
             health_note(c, HEALTH_FAILED, "Set the same --backup-repository on all members.",
                         "%s has no repository, and cannot archive when it is the leader", m->name);
+    for (const struct health_member *m = h->members; m < h->members + h->count; m++)
+        check_keys(c, m);
     if (!leader)
         health_note(c, HEALTH_UNKNOWN, HEALTH_FIX_QUORUM_FIRST,
                     "the state of the archive could not be read from a leader");
@@ -466,6 +482,12 @@ static void check_backups(const struct check *c)
 }
 
 /* ---- security ---- */
+
+/* Such a member may have no data yet, or be about to enable authentication. */
+static bool is_closed(const struct health_member *m)
+{
+    return health_view_of(m) && health_view_of(m)->refuses_clients;
+}
 
 static void check_security(const struct check *c)
 {
@@ -477,8 +499,8 @@ static void check_security(const struct check *c)
     const char *unverified = NULL;
     for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
         const Holdfastpb__SecurityStats *security = m->report ? m->report->security : NULL;
-        is_withheld |= m->report && !security;
-        lacks_auth |= security && !security->has_auth;
+        is_withheld |= m->report && (!security || (!security->has_auth && is_closed(m)));
+        lacks_auth |= security && !security->has_auth && !is_closed(m);
         has_keys |= security && m->report->backup && security->has_backup_keys;
         if (security && m->report->backup && !security->has_backup_keys && !without_keys)
             without_keys = m->name;
@@ -486,7 +508,9 @@ static void check_security(const struct check *c)
             unverified = m->name;
     }
     if (is_withheld)
-        health_note(c, HEALTH_UNKNOWN, "Run doctor as a user with the root role.",
+        health_note(c, HEALTH_UNKNOWN,
+                    h->leader ? "Run doctor as a user with the root role."
+                              : HEALTH_FIX_QUORUM_FIRST,
                     "the security settings could not be read");
     if (lacks_auth)
         health_note(

@@ -45,10 +45,13 @@ struct health_source {
     bool is_silent;                                  /* it did not even return an error */
 };
 
+struct backup_keys;
+
 struct health_input {
     const struct health_source *sources;
     size_t count;
-    bool awaited_witness; /* so a probe that is still pending has failed */
+    bool awaited_witness;           /* so a probe that is still pending has failed */
+    const struct backup_keys *keys; /* the operator's; may be NULL */
 };
 
 /* ---- the assessment ---- */

@@ -147,7 +147,7 @@ void health_check_failure_domains(const struct check *c)
 {
     const struct health *h = c->health;
     size_t without_zone = 0;
-    if (!h->leader) {
+    if (!h->leader || h->outage) { /* a member publishes its zone with a write */
         health_note(c, HEALTH_UNKNOWN, HEALTH_FIX_QUORUM_FIRST,
                     "the zones could not be read from a leader");
         return;

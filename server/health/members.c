@@ -337,7 +337,9 @@ void health_check_quorum(const struct check *c)
 {
     const struct health *h = c->health;
     if (h->view->is_read_only) {
-        health_note(c, HEALTH_UNKNOWN, "Run doctor with the endpoints of the members.",
+        health_note(c, HEALTH_UNKNOWN,
+                    "Run doctor on the members' machines. If their region is lost, fail over "
+                    "(docs/how-to/fail-over.md).",
                     "only a standby has responded, which cannot tell how the members are");
         return;
     }
@@ -349,16 +351,17 @@ void health_check_quorum(const struct check *c)
     if (!h->leader)
         return;
     if (health_is_set(h->leader, "holdfast_suspended"))
-        health_note(
-            c, HEALTH_FAILED,
-            "The leader's /readyz says what it is waiting for (runbook: HoldfastSuspended).",
-            "the cluster serves no clients: %s is waiting for the backup repository",
-            h->leader->name);
+        health_note(c, HEALTH_FAILED,
+                    "After a restore or forced restart, wait 20 s. Otherwise the leader's /readyz "
+                    "says why (runbook: HoldfastSuspended).",
+                    "the cluster serves no clients: %s is waiting for the backup repository",
+                    h->leader->name);
     if (h->is_on_one_site)
         health_note(c, HEALTH_FAILED, "Bring the other site back (runbook: HoldfastOneSite).",
                     "only the site of %s has the latest writes", h->leader->name);
     size_t unknown = health_voters_in(h, health_in_state(h, HEALTH_STATE_UNKNOWN));
-    if (h->healthy_voters + unknown <= h->quorum_size)
+    if (!health_is_set(h->leader, "holdfast_suspended") &&
+        h->healthy_voters + unknown <= h->quorum_size)
         health_note(c, HEALTH_WARNING, tolerance_fix(h),
                     "one failure loses quorum: %zu of %zu voters are healthy", h->healthy_voters,
                     h->voters);

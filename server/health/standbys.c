@@ -12,6 +12,9 @@ enum {
     BEHIND_S_MAX = 60,
 };
 
+static const char fix_absent[] =
+    "Start it or repair its network. If it is retired, run `holdfastctl standby forget ADDRESS` "
+    "(runbook: HoldfastStandbyBehind).";
 static const char fix_behind[] =
     "Run `holdfastctl standby status` for the reason (runbook: HoldfastStandbyBehind).";
 
@@ -67,10 +70,22 @@ static void check_reported(const struct check *c, const struct health_source *so
                     behind_s);
 }
 
-static bool has_reported(const struct health_input *in, const char *peer_url)
+static struct slice host_of(struct slice url)
+{
+    struct slice host = health_address(url);
+    while (host.size > 0 && host.data[--host.size] != ':')
+        continue;
+    return host;
+}
+
+/* A silent endpoint cannot tell its peer URL, so its host has to identify it. */
+static bool was_asked(const struct health_input *in, const char *peer_url)
 {
     for (const struct health_source *s = in->sources; s < in->sources + in->count; s++)
-        if (is_standby(s->response) && strcmp(s->response->view->peer_url, peer_url) == 0)
+        if (is_standby(s->response)
+                ? strcmp(s->response->view->peer_url, peer_url) == 0
+                : s->origin == HEALTH_STANDBY_ENDPOINT &&
+                      slice_equal(host_of(s->endpoint), host_of(slice_of_text(peer_url))))
             return true;
     return false;
 }
@@ -106,11 +121,11 @@ static void check_recalled(const struct check *c, const struct health_member *se
         }
     }
     uint64_t behind = served->entries_behind + sender->entries_behind;
-    if (unseen_ms > SILENT_MS)
-        standby_add(c, url,
-                    "Start it or repair its network. If it is retired, run `holdfastctl standby "
-                    "forget ADDRESS` (runbook: HoldfastStandbyBehind).",
-                    "was last seen %" PRIu64 " s ago: it is down or cut off", unseen_ms / 1000);
+    if (unseen_ms == UINT64_MAX)
+        standby_add(c, url, fix_absent, "is in --standby-of, but has contacted no member");
+    else if (unseen_ms > SILENT_MS)
+        standby_add(c, url, fix_absent, "was last seen %" PRIu64 " s ago: it is down or cut off",
+                    unseen_ms / 1000);
     else if (served->silent_ms > SILENT_MS)
         standby_add(c, url, fix_behind, "is running, but its lag is unknown");
     else if (behind > 0)
@@ -138,7 +153,7 @@ void health_check_standbys(const struct check *c)
     }
     for (const struct health_member *m = h->members; m < h->members + h->count; m++)
         for (size_t i = 0; m->report && i < m->report->n_standbys; i++)
-            if (!has_reported(in, m->report->standbys[i]->peer_url) &&
+            if (!was_asked(in, m->report->standbys[i]->peer_url) &&
                 !has_joined(h, m->report->standbys[i]->peer_url))
                 check_recalled(c, m, m->report->standbys[i]);
     if (h->is_restricted && h->backup)

@@ -6,6 +6,7 @@
 #include "base/number.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "rpc/wire/tls.h"
 #include "server/backup/archiver/archives.h"
 #include "server/backup/archiver/inventory.h"
@@ -92,6 +93,9 @@ static bool fill_security(const struct api *api, struct arena *a,
     to->security->has_auth = api_auth(api)->is_enabled;
     to->security->accepts_any_peer = api->options.accepts_any_peer;
     to->security->has_backup_keys = keys && keys->recipient_count > 0;
+    if (keys)
+        to->security->backup_recipients = pb_of_slice(
+            slice_of(keys->recipients, keys->recipient_count * sizeof keys->recipients[0]));
     return true;
 }
 
@@ -192,7 +196,8 @@ static bool fill_standbys(const struct monitor *p, struct arena *a,
         standbys[i].peer_url = (char *)(uintptr_t)from[i].peer_url;
         standbys[i].entries_behind = applied - min_u64(applied, from[i].index);
         standbys[i].silent_ms = from[i].served_ms != 0 ? now_ms - from[i].served_ms : UINT64_MAX;
-        standbys[i].unseen_ms = max_u64(now_ms - from[i].seen_ms, 1);
+        standbys[i].unseen_ms =
+            from[i].seen_ms != 0 ? max_u64(now_ms - from[i].seen_ms, 1) : UINT64_MAX;
         to->standbys[to->n_standbys++] = &standbys[i];
     }
     return true;

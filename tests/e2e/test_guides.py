@@ -88,6 +88,11 @@ def test_standbys_from_the_start(machines):
     machines.follow("switch-over")
     machines.sh("holdfastctl --context prod/app put app/region second", "OK")
 
+    machines.on(MEMBERS, CRASH)
+    machines.follow("upgrade")  # the members remember no standby, but their configuration names them
+    machines.sh("ssh 10.1.0.1 sudo holdfastctl doctor", "…\nwarning  standbys … has contacted no member\n…")
+    machines.sh("holdfastctl doctor | grep -c '^warning  standbys'", "3")
+
 
 def test_membership(prod):
     prod.on(MEMBERS[2:], CRASH)
@@ -104,6 +109,8 @@ def test_credentials(prod):
     prod.follow("renew-certificates")
     prod.follow("revoke-a-certificate")
     prod.follow("issue-jwts")
+    prod.sh("holdfastctl init --member n1=10.0.0.1 --backup file:///srv/backup/witness --out other")
+    prod.sh("holdfastctl doctor --keys other/operator/recovery.key", "…\nfailed … to other keys than yours\n…")
 
 
 def test_backups(prod):

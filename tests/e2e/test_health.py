@@ -44,6 +44,14 @@ def test_a_member_that_is_cut_off_does_not_blame_the_others():
             assert re.findall(rb"failed +quorum +(\w+)", found.stdout) == [b"n1"]
         shows(cluster.endpoints, TOP, "^Degraded: one more failure loses quorum. 2 of 3", r"n1 +- +voter +cut off")
         assert console_headline(node).startswith("Unknown")
+        holdfastctl(cluster.endpoints, "put", "key", "passes over n1")
+
+
+def test_doctor_before_the_cluster_has_formed():
+    with Cluster(3, FAST) as cluster:
+        cluster.nodes[0].start().wait_for("listening for peers")
+        error = holdfastctl(cluster.endpoints, "doctor", "--command-timeout=1s", check=False).stderr.decode()
+        assert "journalctl" in error and all(node.endpoint in error for node in cluster.nodes)
 
 
 def test_silent_members_are_not_a_lost_quorum():

@@ -54,7 +54,7 @@ def test_without_a_quorum_the_error_has_a_hint(trio):
 
     def has_hint():
         late = holdfastctl(alone.endpoint, "--command-timeout=1s", "maintenance", "n1", check=False)
-        return b"run `holdfastctl top --once` to see which members are up" in late.stderr and b"/readyz" in late.stderr
+        return b"run `holdfastctl doctor`" in late.stderr and b"/readyz" in late.stderr
     wait_until(has_hint, "no hint was printed")  # a leader does not step down immediately
     assert b"Unavailable: quorum is lost" in holdfastctl(alone.endpoint, "top", "--once").stdout
 

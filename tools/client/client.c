@@ -316,10 +316,14 @@ static void client_attempt(struct client *c, const struct client_method *method,
     const struct client_h2_request call = {
         .path = method->path,
         .token = c->token,
+        /* A member that is cut off would hold the call until its deadline. */
+        .needs_leader = c->round == 0 && c->options.endpoint_count > 1,
         .deadline_ms = deadline_ms,
         .receive_bytes_max = c->options.receive_bytes_max,
     };
     client_h2_call(c->h2, &call, request, ret_result);
+    if (call.needs_leader && strcmp(ret_result->error.message, "etcdserver: no leader") == 0)
+        ret_result->reached_server = false; /* it was rejected before its handler ran */
     if (ret_result->error.code != GRPC_OK)
         client_trace(c, "failed", ret_result->error.message);
 }

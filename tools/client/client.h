@@ -4,6 +4,7 @@
  * cycles through the other endpoints until the call's deadline. This is always safe for reads. A
  * write is retried only if the cluster cannot have acted on it, because no connection was
  * established or the server refused the stream. Otherwise the call fails with an unknown outcome.
+ * The first round passes over members that have no leader.
  * Connection attempts overlap, so a frozen endpoint does not cost the whole dial timeout (dial.h).
  *
  * Owner:    the client copies its endpoints. A response belongs to the caller, who frees it with

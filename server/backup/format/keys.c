@@ -110,3 +110,24 @@ bool keys_read(struct backup_keys *keys, const char *path, struct error *error)
             error, "%.300s contains secret keys and is world-readable: run chmod 600 on it", path);
     return ok;
 }
+
+static bool has_recipient(struct slice all, const struct age_recipient *one)
+{
+    for (size_t at = 0; at + sizeof one->key <= all.size; at += sizeof one->key)
+        if (memcmp(all.data + at, one->key, sizeof one->key) == 0)
+            return true;
+    return false;
+}
+
+/* One decryption key is enough, since a file keeps its old ones after a rotation. */
+bool keys_are_used(const struct backup_keys *keys, struct slice recipients)
+{
+    struct age_recipient own;
+    for (size_t i = 0; i < keys->recipient_count; i++)
+        if (!has_recipient(recipients, &keys->recipients[i]))
+            return false;
+    for (size_t i = 0; i < keys->identity_count; i++)
+        if (age_identity_recipient(&keys->identities[i], &own) && has_recipient(recipients, &own))
+            return true;
+    return keys->identity_count == 0;
+}

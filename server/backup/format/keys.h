@@ -48,6 +48,10 @@ bool keys_add(struct backup_keys *keys, const char *line) MUST_USE;
  * signing key, so exactly the members have it. Without a signing key, nothing is added. */
 struct backup_keys keys_with_self(const struct backup_keys *keys);
 
+/* Whether a node that encrypts to these concatenated public keys writes what the holder of `keys`
+ * expects, and can decrypt if it has any decryption key. */
+bool keys_are_used(const struct backup_keys *keys, struct slice recipients);
+
 void signer_format(const struct signer *signer, char ret_text[KEYS_TEXT_BYTES]);
 void signing_key_format(const struct signing_key *key, char ret_text[KEYS_TEXT_BYTES]);
 

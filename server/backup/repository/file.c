@@ -58,7 +58,8 @@ struct file_put {
 static const char *advice(enum repository_err err)
 {
     if (err == REPOSITORY_E_DENIED)
-        return "; grant this user read and write access";
+        return "; the directory must belong to the members' user, and holdfastctl must run as that "
+               "user or with sudo";
     if (err == REPOSITORY_E_FULL)
         return "; free some space, or shorten the retention with `holdfastctl backup prune`";
     return "";

@@ -109,7 +109,7 @@ static struct log_sender_standby *standby_seen(struct log_sender *r, const char 
             s->seen_ms = seen.seen_ms;
             return s;
         }
-        if (s->seen_ms < oldest->seen_ms)
+        if (s->seen_ms < oldest->seen_ms || (s->peer_url[0] == '\0' && oldest->peer_url[0] != '\0'))
             oldest = s;
     }
     *oldest = seen;
@@ -351,6 +351,11 @@ struct log_sender_counters log_sender_counters(const struct log_sender *r)
 const struct log_sender_standby *log_sender_standbys(const struct log_sender *r)
 {
     return r->standbys;
+}
+
+void log_sender_expect(struct log_sender *r, const char *peer_url)
+{
+    standby_seen(r, peer_url)->seen_ms = 0;
 }
 
 void log_sender_forget(struct log_sender *r, size_t i)

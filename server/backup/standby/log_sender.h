@@ -49,7 +49,7 @@ struct log_sender_standby {
     char peer_url[PEER_URL_BYTES_MAX + 1]; /* as it reports it, in printable ASCII; "": unused */
     uint64_t index;                        /* of its last entry */
     uint64_t served_ms; /* io_now_ms of its last query that was not refused; 0: none */
-    uint64_t seen_ms;   /* of that query or its last probe */
+    uint64_t seen_ms;   /* of that query or its last probe; 0: none */
 };
 
 struct log_sender;
@@ -63,6 +63,9 @@ struct log_sender_counters log_sender_counters(const struct log_sender *r);
 /* Returns LOG_SENDER_STANDBYS_MAX items in no particular order, valid until control returns to the
  * loop. */
 const struct log_sender_standby *log_sender_standbys(const struct log_sender *r);
+
+/* Lists a standby before it has been seen. */
+void log_sender_expect(struct log_sender *r, const char *peer_url);
 
 /* Clears item i of those. */
 void log_sender_forget(struct log_sender *r, size_t i);

@@ -21,27 +21,6 @@ struct wait {
     struct error obstacle; /* from the last poll; it may pass */
 };
 
-static bool has_recipient(ProtobufCBinaryData all, const struct age_recipient *one)
-{
-    for (size_t at = 0; at + sizeof one->key <= all.len; at += sizeof one->key)
-        if (memcmp(all.data + at, one->key, sizeof one->key) == 0)
-            return true;
-    return false;
-}
-
-/* One decryption key is enough, since a file keeps its old ones after a rotation. */
-static bool keys_are_used(const struct backup_keys *keys, ProtobufCBinaryData recipients)
-{
-    struct age_recipient own;
-    for (size_t i = 0; i < keys->recipient_count; i++)
-        if (!has_recipient(recipients, &keys->recipients[i]))
-            return false;
-    for (size_t i = 0; i < keys->identity_count; i++)
-        if (age_identity_recipient(&keys->identities[i], &own) && has_recipient(recipients, &own))
-            return true;
-    return keys->identity_count == 0;
-}
-
 static bool response_read(struct wait *w, const Holdfastpb__BaseBackupResponse *response,
                           struct ctl_error *ret_error)
 {
@@ -52,7 +31,7 @@ static bool response_read(struct wait *w, const Holdfastpb__BaseBackupResponse *
         w->obstacle = ret_error->cause;
         return w->request.term != 0; /* a leader that is shutting down says the same */
     }
-    if (!keys_are_used(&w->keys, response->recipients))
+    if (!keys_are_used(&w->keys, slice_of_pb(response->recipients)))
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "the leader does not encrypt to the keys in --keys: if they have changed, "
                         "restart every member with its new key file");
@@ -105,8 +84,10 @@ static enum ctl_exit backup_now_run(struct ctl *ctl)
     struct wait w = { .request = HOLDFASTPB__BASE_BACKUP_REQUEST__INIT };
     const char *keys = ctl_flag_text(&ctl->args, &source_keys_flag);
     /* A recovery key that is kept offline must not prevent a backup. */
-    if (keys[0] != '\0' && !keys_read(&w.keys, keys, &error.cause))
+    if (keys[0] != '\0' && !keys_read(&w.keys, keys, &error.cause)) {
         fprintf(ctl->errors, "Warning: cannot check the leader's keys: %s\n", error.cause.message);
+        explicit_bzero(&w.keys, sizeof w.keys);
+    }
     bool ok =
         ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &w.client, &error) &&
         base_await(&w, ctl_flag_ms(&ctl->args, &timeout_flag), &error);

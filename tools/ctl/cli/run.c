@@ -72,8 +72,7 @@ enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error)
     fprintf(ctl->errors, "Error: %s\n", error->cause.message);
     if (is_response_timeout(error->cause.message))
         fputs("\n"
-              "the cluster may have lost quorum: run `holdfastctl top --once` to see which members "
-              "are up\n"
+              "run `holdfastctl doctor` to see why\n"
               "a member that is waiting says why in its log, and at /readyz?verbose\n",
               ctl->errors);
     else

@@ -176,8 +176,9 @@ static void round_run(struct survey *s)
             target_ask(t);
         t->is_due = false;
     }
-    health_assess(&(struct health_input){ s->sources, s->count, s->options.probes_witness },
-                  &s->results[s->next]);
+    health_assess(
+        &(struct health_input){ s->sources, s->count, s->options.probes_witness, s->options.keys },
+        &s->results[s->next]);
 }
 
 static void target_add(struct survey *s, struct slice endpoint, enum health_origin origin)
@@ -232,6 +233,24 @@ static const struct target *first_rejection(const struct survey *s)
     return NULL;
 }
 
+/* A member answers nobody until it knows its users, which may take a quorum. */
+static void silence_describe(const struct survey *s, struct ctl_error *ret_error)
+{
+    static const char no_connection[] = "context deadline exceeded: ";
+    ctl_fail(ret_error, s->targets[0].error.code,
+             "no node has sent its report. On their machines, run `systemctl status holdfast` and "
+             "`sudo journalctl -u holdfast`; a member that waits for the others or for the "
+             "repository says so there");
+    for (const struct target *t = s->targets; t < s->targets + s->count; t++) {
+        const char *cause = strstr(t->error.cause.message, no_connection);
+        if (cause)
+            error_append(&ret_error->cause, "\n  %s", cause + strlen(no_connection));
+        else
+            error_append(&ret_error->cause, "\n  %s: accepts connections, but is waiting or frozen",
+                         t->endpoint);
+    }
+}
+
 static bool is_probing(const struct health *h)
 {
     for (size_t i = 0; i < h->count; i++)
@@ -258,8 +277,10 @@ const struct health *survey_read(struct survey *s, struct ctl_error *ret_error)
     }
     if (h)
         s->next ^= 1;
+    else if (first_rejection(s))
+        *ret_error = first_rejection(s)->error;
     else
-        *ret_error = (first_rejection(s) ? first_rejection(s) : s->targets)->error;
+        silence_describe(s, ret_error);
     return h;
 }
 

@@ -17,8 +17,9 @@
 enum { SURVEY_TIMEOUT_MS = 3000 };
 
 struct survey_options {
-    bool probes_witness;         /* the members' own probes are half a minute apart */
-    const char *forgets_standby; /* an address; borrowed; NULL: none */
+    bool probes_witness;            /* the members' own probes are half a minute apart */
+    const char *forgets_standby;    /* an address; borrowed; NULL: none */
+    const struct backup_keys *keys; /* as in struct health_input; borrowed */
 };
 
 struct survey;

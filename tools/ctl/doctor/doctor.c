@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/show.h"
 #include "tools/ctl/cluster/survey.h"
 #include "tools/ctl/commands.h"
@@ -58,9 +59,14 @@ static enum ctl_exit examine(const struct ctl *ctl, struct survey *survey)
 
 static enum ctl_exit doctor_run(struct ctl *ctl)
 {
-    struct survey *survey = survey_open(ctl, &(struct survey_options){ .probes_witness = true });
+    struct backup_keys keys = { 0 };
+    struct error ignored; /* the recovery key may be kept offline */
+    bool has_keys = keys_read(&keys, ctl_flag_text(&ctl->args, &source_keys_flag), &ignored);
+    struct survey *survey = survey_open(
+        ctl, &(struct survey_options){ .probes_witness = true, .keys = has_keys ? &keys : NULL });
     enum ctl_exit code = examine(ctl, survey);
     survey_close(survey);
+    explicit_bzero(&keys, sizeof keys);
     return code;
 }
 
@@ -76,5 +82,5 @@ const struct ctl_command ctl_doctor_command = {
                 "holdfastctl doctor --bundle holdfast-support.json",
     .has_json = true,
     .run = doctor_run,
-    .flags = CTL_COMMAND_FLAGS(&bundle_flag),
+    .flags = CTL_COMMAND_FLAGS(&bundle_flag, &source_keys_flag),
 };

@@ -157,6 +157,9 @@ static void steps_print(const struct deployment *d, bool is_new)
                    "--help`.\n",
                    p->name);
     }
+    if (needs_restart && deployment_count(d, PART_STANDBY) > 0)
+        puts("\nA new machine in the primary region also needs `holdfastctl member add`; see "
+             "docs/how-to/add-a-member.md.");
     if (needs_restart)
         printf("\nChanged settings take effect at a restart:\n    holdfastctl --context %s "
                "rolling-restart --unit holdfast\n",

@@ -281,6 +281,7 @@ Test(client, a_write_that_may_have_been_applied_is_not_retried)
         struct server first, second;
         struct client_error error;
         server_start(&first, bad[i], "14");
+        first.text = "etcdserver: request timed out";
         server_start(&second, SENDS_OK, NULL);
         struct client *c = open_client(first.endpoint, second.endpoint, LONG_MS);
         cr_assert_not(put(c, &error));
