@@ -89,6 +89,7 @@ static void add_sample(struct history *h, const struct services *s, const struct
     Holdfastpb__Sample *sample = &h->samples[h->sample_count++ % HISTORY_SAMPLES];
     holdfastpb__sample__init(sample);
     sample->unix_ms = io->ops->wall_ms(io);
+    sample->revision = api_header(&s->api).revision;
     sample->span_ms = (uint32_t)((now_us - last->now_us) / 1000);
     sample->reads = (uint32_t)(now.reads - last->reads);
     sample->writes = (uint32_t)(now.writes - last->writes);

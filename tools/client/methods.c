@@ -3,6 +3,7 @@
 #include "auth.pb-c.h"
 #include "cluster.pb-c.h"
 #include "election.pb-c.h"
+#include "incident.pb-c.h"
 #include "lease.pb-c.h"
 #include "lock.pb-c.h"
 #include "maintenance.pb-c.h"

@@ -54,6 +54,7 @@ extern const struct client_method client_kv_range_stream;
     X(maintenance_downgrade, "etcdserverpb.Maintenance/Downgrade", etcdserverpb__downgrade_,       \
       false)                                                                                       \
     X(base_backup, "holdfastpb.Operations/BaseBackup", holdfastpb__base_backup_, true)             \
+    X(incidents, "holdfastpb.Operations/Incidents", holdfastpb__incidents_, true)                  \
     X(log_position, "holdfastpb.Operations/LogPosition", holdfastpb__log_position_, true)          \
     X(fence_status, "holdfastpb.Operations/FenceStatus", holdfastpb__fence_status_, true)          \
     X(unfence, "holdfastpb.Operations/Unfence", holdfastpb__unfence_, true)                        \
