@@ -6,11 +6,13 @@
 #include <string.h>
 
 #include "auth.pb-c.h"
+#include "proto/pb_arena.h"
 #include "rpc/wire/tls.h"
 #include "tools/client/client_internal.h"
 #include "tools/client/dial.h"
 
 enum { BACKOFF_MS_MIN = 10, BACKOFF_MS_MAX = 250 };
+enum { RESPONSE_DEPTH_MAX = 32 }; /* protobuf-c recurses, and transactions can be nested */
 
 struct endpoint {
     char given[CLIENT_ENDPOINT_BYTES_MAX];
@@ -213,6 +215,12 @@ static void client_disconnect(struct client *c)
     c->h2 = NULL;
 }
 
+void client_skip_endpoint(struct client *c)
+{
+    client_disconnect(c);
+    c->current = (c->current + 1) % c->options.endpoint_count;
+}
+
 struct dial {
     struct client *client;
     size_t endpoints[CLIENT_ENDPOINT_COUNT_MAX]; /* for each target */
@@ -277,9 +285,8 @@ static void round_begin(struct client *c, size_t round)
  * Returns false if the deadline passes before the next attempt. */
 static bool client_next_endpoint(struct client *c, uint64_t deadline_ms)
 {
-    client_disconnect(c);
     c->endpoints[c->current].has_failed = true;
-    c->current = (c->current + 1) % c->options.endpoint_count;
+    client_skip_endpoint(c);
     for (size_t i = 0; i < c->options.endpoint_count; i++)
         if (!c->endpoints[i].has_failed)
             return clock_now_ms() < deadline_ms;
@@ -384,8 +391,10 @@ static bool client_call_once(struct client *c, const struct client_method *metho
         ret_error->is_unsent = !result.reached_server;
         return false;
     }
-    ProtobufCMessage *response =
-        protobuf_c_message_unpack(method->response, NULL, result.message.size, result.message.data);
+    ProtobufCMessage *response = NULL;
+    if (pb_depth_is_within(method->response, result.message, RESPONSE_DEPTH_MAX))
+        response = protobuf_c_message_unpack(method->response, NULL, result.message.size,
+                                             result.message.data);
     if (response == NULL) {
         status_set(ret_error, GRPC_INTERNAL, "the server's response is not a ",
                    method->response->name);
@@ -425,6 +434,15 @@ bool client_login(struct client *c, const char *user, const char *password,
         return true;
     /* If authentication is disabled, the credentials are ignored. */
     return strcmp(ret_error->message, "etcdserver: authentication is not enabled") == 0;
+}
+
+bool client_copy_login(struct client *c, const struct client *from)
+{
+    c->user = from->user;
+    c->password = from->password;
+    free(c->token);
+    c->token = from->token ? strdup(from->token) : NULL;
+    return c->token || !from->token;
 }
 
 /* Either there is no token, because the last login failed or authentication was disabled then, or

@@ -74,6 +74,9 @@ void client_close(struct client *c); /* accepts NULL */
 bool client_login(struct client *c, const char *user, const char *password,
                   struct client_error *ret_error) MUST_USE;
 
+/* Adopts another client's credentials and token, without a call. Returns false if out of memory. */
+bool client_copy_login(struct client *c, const struct client *from) MUST_USE;
+
 /* client_call logs in again when necessary, but the owner of a stream has to. `error` is the text
  * of a status, or the reason for which a watch was canceled. */
 bool client_needs_login(const struct client *c, const char *error);
@@ -84,6 +87,9 @@ bool client_renew_token(struct client *c, struct client_error *ret_error) MUST_U
 bool client_call(struct client *c, const struct client_method *method,
                  const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                  struct client_error *ret_error) MUST_USE;
+
+/* Makes the next call or stream start at the next endpoint, because this one did not serve. */
+void client_skip_endpoint(struct client *c);
 
 /* Returns the endpoint that served the last call, as passed to client_open. */
 const char *client_endpoint(const struct client *c);

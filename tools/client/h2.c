@@ -222,7 +222,9 @@ void client_h2_flush(struct client_h2 *h2)
         ssize_t sent = client_socket_send(&h2->socket, h2->out, h2->out_bytes);
         if (sent < 0 && errno == EINTR)
             continue;
-        if (sent < 0 && errno != EAGAIN) {
+        if (sent < 0 && (errno == ENOMEM || errno == EPROTO)) {
+            h2_fail(h2, errno); /* the failure is local, so the server would keep waiting */
+        } else if (sent < 0 && errno != EAGAIN) {
             /* Keep reading: the server may have responded before it closed. */
             h2->broken = true;
             h2->cannot_send = true;

@@ -9,7 +9,6 @@
 #include "maintenance.pb-c.h"
 #include "operations.pb-c.h"
 #include "rpc.pb-c.h"
-#include "watch.pb-c.h"
 
 const struct client_method client_kv_range_stream = {
     .path = "/etcdserverpb.KV/RangeStream",
@@ -18,12 +17,4 @@ const struct client_method client_kv_range_stream = {
     .reads_only = true,
 };
 
-#define X(name, method_path, prefix, only_reads)   \
-    const struct client_method client_##name = {   \
-        .path = "/" method_path,                   \
-        .request = &prefix##request__descriptor,   \
-        .response = &prefix##response__descriptor, \
-        .reads_only = only_reads,                  \
-    };
-CLIENT_METHODS(X)
-#undef X
+CLIENT_TOOL_METHODS(CLIENT_METHOD_DEFINE)

@@ -16,17 +16,21 @@ struct client_method {
 extern const struct client_method client_kv_range_stream;
 
 /* Columns: name, path, common prefix of the request and response types, reads_only. */
-#define CLIENT_METHODS(X)                                                                          \
-    X(kv_range, "etcdserverpb.KV/Range", etcdserverpb__range_, true)                               \
-    X(kv_put, "etcdserverpb.KV/Put", etcdserverpb__put_, false)                                    \
-    X(kv_delete_range, "etcdserverpb.KV/DeleteRange", etcdserverpb__delete_range_, false)          \
-    X(kv_txn, "etcdserverpb.KV/Txn", etcdserverpb__txn_, false)                                    \
+#define CLIENT_CORE_METHODS(X)                                                                \
+    X(kv_range, "etcdserverpb.KV/Range", etcdserverpb__range_, true)                          \
+    X(kv_put, "etcdserverpb.KV/Put", etcdserverpb__put_, false)                               \
+    X(kv_delete_range, "etcdserverpb.KV/DeleteRange", etcdserverpb__delete_range_, false)     \
+    X(kv_txn, "etcdserverpb.KV/Txn", etcdserverpb__txn_, false)                               \
+    X(watch, "etcdserverpb.Watch/Watch", etcdserverpb__watch_, true)                          \
+    X(lease_grant, "etcdserverpb.Lease/LeaseGrant", etcdserverpb__lease_grant_, false)        \
+    X(lease_revoke, "etcdserverpb.Lease/LeaseRevoke", etcdserverpb__lease_revoke_, false)     \
+    X(lease_keep_alive, "etcdserverpb.Lease/LeaseKeepAlive", etcdserverpb__lease_keep_alive_, \
+      true)                                                                                   \
+    X(auth_authenticate, "etcdserverpb.Auth/Authenticate", etcdserverpb__authenticate_, true)
+
+/* Those that libholdfast does not link. */
+#define CLIENT_TOOL_METHODS(X)                                                                     \
     X(kv_compact, "etcdserverpb.KV/Compact", etcdserverpb__compaction_, false)                     \
-    X(watch, "etcdserverpb.Watch/Watch", etcdserverpb__watch_, true)                               \
-    X(lease_grant, "etcdserverpb.Lease/LeaseGrant", etcdserverpb__lease_grant_, false)             \
-    X(lease_revoke, "etcdserverpb.Lease/LeaseRevoke", etcdserverpb__lease_revoke_, false)          \
-    X(lease_keep_alive, "etcdserverpb.Lease/LeaseKeepAlive", etcdserverpb__lease_keep_alive_,      \
-      true)                                                                                        \
     X(lease_time_to_live, "etcdserverpb.Lease/LeaseTimeToLive", etcdserverpb__lease_time_to_live_, \
       true)                                                                                        \
     X(lease_leases, "etcdserverpb.Lease/LeaseLeases", etcdserverpb__lease_leases_, true)           \
@@ -61,7 +65,6 @@ extern const struct client_method client_kv_range_stream;
     X(auth_enable, "etcdserverpb.Auth/AuthEnable", etcdserverpb__auth_enable_, false)              \
     X(auth_disable, "etcdserverpb.Auth/AuthDisable", etcdserverpb__auth_disable_, false)           \
     X(auth_status, "etcdserverpb.Auth/AuthStatus", etcdserverpb__auth_status_, true)               \
-    X(auth_authenticate, "etcdserverpb.Auth/Authenticate", etcdserverpb__authenticate_, true)      \
     X(auth_user_add, "etcdserverpb.Auth/UserAdd", etcdserverpb__auth_user_add_, false)             \
     X(auth_user_get, "etcdserverpb.Auth/UserGet", etcdserverpb__auth_user_get_, true)              \
     X(auth_user_list, "etcdserverpb.Auth/UserList", etcdserverpb__auth_user_list_, true)           \
@@ -82,7 +85,16 @@ extern const struct client_method client_kv_range_stream;
       etcdserverpb__auth_role_revoke_permission_, false)
 
 #define X(name, path, prefix, reads_only) extern const struct client_method client_##name;
-CLIENT_METHODS(X)
+CLIENT_CORE_METHODS(X)
+CLIENT_TOOL_METHODS(X)
 #undef X
+
+#define CLIENT_METHOD_DEFINE(name, method_path, prefix, only_reads) \
+    const struct client_method client_##name = {                    \
+        .path = "/" method_path,                                    \
+        .request = &prefix##request__descriptor,                    \
+        .response = &prefix##response__descriptor,                  \
+        .reads_only = only_reads,                                   \
+    };
 
 #endif

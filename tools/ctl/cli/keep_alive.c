@@ -9,86 +9,33 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "base/thread.h"
 #include "tools/client/stream.h"
 
-enum { RETRY_MS = 500, FIRST_TTL_S = 5 };
-
-struct keeper {
-    const struct ctl *ctl;
+enum client_renew_end ctl_keep_alive(
+    const struct ctl *ctl, int64_t id, int stop_fd,
+    bool (*on_renewed)(void *owner, const Etcdserverpb__LeaseKeepAliveResponse *r), void *owner,
+    struct ctl_error *ret_error)
+{
+    struct client_lease lease = {
+        .id = id,
+        .timeout_ms =
+            (uint32_t)min_u64(ctl_flag_ms(&ctl->args, &ctl_command_timeout_flag), UINT32_MAX),
+        .stop_fd = stop_fd,
+        .on_renewed = on_renewed,
+        .owner = owner,
+    };
     struct client *client;
-    struct client_stream *stream; /* NULL: must be opened */
-    int64_t id;
-    int stop_fd;
-    uint64_t expiry_ms; /* when the lease expires, as far as the client knows */
-};
-
-/* Waits until deadline_ms. Returns true early when stop_fd becomes readable. */
-static bool stops_before(int stop_fd, uint64_t deadline_ms)
-{
-    uint64_t now_ms = clock_now_ms();
-    struct pollfd fd = { .fd = stop_fd, .events = POLLIN };
-    return poll(&fd, 1, now_ms < deadline_ms ? (int)(deadline_ms - now_ms) : 0) > 0;
-}
-
-/* Sends one renewal and waits up to --command-timeout for the response. Returns NULL and sets
- * *error on failure. */
-static ProtobufCMessage *keep_alive_renew(struct keeper *k, struct client_error *error)
-{
-    ProtobufCMessage *response = NULL;
-    Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
-    request.id = k->id;
-    if (k->stream == NULL &&
-        !client_stream_open(k->client, &client_lease_keep_alive, &k->stream, error))
-        return NULL;
-    uint64_t deadline_ms = clock_now_ms() + ctl_flag_ms(&k->ctl->args, &ctl_command_timeout_flag);
-    IGNORE(client_stream_send(k->stream, &request.base, false), "reported by the next read");
-    if (client_stream_next(k->stream, deadline_ms, &response, error) == CLIENT_STREAM_MESSAGE)
-        return response;
-    client_stream_close(k->stream);
-    k->stream = NULL;
-    return NULL;
-}
-
-enum ctl_renew_end ctl_keep_alive(const struct ctl *ctl, int64_t id, int stop_fd,
-                                  bool (*on_renewed)(void *owner,
-                                                     const Etcdserverpb__LeaseKeepAliveResponse *r),
-                                  void *owner, struct ctl_error *ret_error)
-{
-    struct keeper k = { .ctl = ctl, .id = id, .stop_fd = stop_fd };
     struct client_error why = { 0 };
-    enum ctl_renew_end end = CTL_RENEW_FAILED;
-    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &k.client, ret_error))
-        return CTL_RENEW_FAILED;
-    k.expiry_ms = clock_now_ms() + (uint64_t)FIRST_TTL_S * 1000;
-    for (;;) {
-        ProtobufCMessage *message = keep_alive_renew(&k, &why);
-        uint64_t next_ms = clock_now_ms() + RETRY_MS;
-        if (message != NULL) {
-            const Etcdserverpb__LeaseKeepAliveResponse *r = (const void *)message;
-            uint64_t ttl_ms = r->ttl > 0 ? (uint64_t)r->ttl * 1000 : 0;
-            bool continues = ttl_ms > 0 && on_renewed(owner, r);
-            protobuf_c_message_free_unpacked(message, NULL);
-            end = ttl_ms > 0 ? CTL_RENEW_STOPPED : CTL_RENEW_LOST;
-            if (!continues)
-                break;
-            next_ms = clock_now_ms() + ttl_ms / 3;
-            k.expiry_ms = clock_now_ms() + ttl_ms;
-        } else if (clock_now_ms() >= k.expiry_ms) {
-            end = end == CTL_RENEW_FAILED ? CTL_RENEW_FAILED : CTL_RENEW_LOST;
-            break;
-        }
-        if (stops_before(stop_fd, next_ms)) {
-            end = CTL_RENEW_STOPPED;
-            break;
-        }
-    }
-    if (end == CTL_RENEW_FAILED)
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
+        return CLIENT_RENEW_FAILED;
+    enum client_renew_end end = client_keep_alive(client, &lease, &why);
+    if (end == CLIENT_RENEW_FAILED)
         ctl_error_of_call(&why, ret_error);
-    else if (end == CTL_RENEW_LOST)
+    else if (end == CLIENT_RENEW_LOST)
         ctl_fail(ret_error, CTL_EXIT_ERROR, "etcdserver: requested lease not found");
-    client_stream_close(k.stream);
-    client_close(k.client);
+    client_close(client);
     return end;
 }
 
@@ -123,7 +70,7 @@ static void *session_run(void *argument)
     struct ctl_session *s = argument;
     struct ctl_error error;
     if (ctl_keep_alive(s->ctl, s->lease, s->stop_fd, session_on_renewed, s, &error) !=
-        CTL_RENEW_STOPPED)
+        CLIENT_RENEW_STOPPED)
         event_set(s->lost_fd);
     return NULL;
 }

@@ -2,27 +2,19 @@
  *
  * Owner:    the caller closes its session, which stops the renewals and lets the lease expire.
  * Thread:   ctl_keep_alive runs on its caller's thread; a session renews on its own thread.
- * Errors:   a lease is lost when the cluster reports it expired, or when no renewal succeeds for a
- *           whole TTL. */
+ * Errors:   as in tools/client/keep_alive.h. */
 #ifndef TOOLS_CTL_CLI_KEEP_ALIVE_H
 #define TOOLS_CTL_CLI_KEEP_ALIVE_H
 
+#include "tools/client/keep_alive.h"
 #include "tools/ctl/cli/run.h"
-
-#include "lease.pb-c.h"
-
-enum ctl_renew_end {
-    CTL_RENEW_STOPPED, /* on_renewed returned false, or stop_fd became readable */
-    CTL_RENEW_LOST,
-    CTL_RENEW_FAILED, /* the lease was never renewed; see *ret_error */
-};
 
 /* Renews the lease three times per TTL, until on_renewed returns false or stop_fd (-1: none)
  * becomes readable. */
-enum ctl_renew_end ctl_keep_alive(const struct ctl *ctl, int64_t id, int stop_fd,
-                                  bool (*on_renewed)(void *owner,
-                                                     const Etcdserverpb__LeaseKeepAliveResponse *r),
-                                  void *owner, struct ctl_error *ret_error);
+enum client_renew_end ctl_keep_alive(
+    const struct ctl *ctl, int64_t id, int stop_fd,
+    bool (*on_renewed)(void *owner, const Etcdserverpb__LeaseKeepAliveResponse *r), void *owner,
+    struct ctl_error *ret_error);
 
 struct ctl_session;
 

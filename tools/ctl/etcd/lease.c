@@ -276,13 +276,13 @@ static enum ctl_exit keep_alive_run(struct ctl *ctl)
          ctl_printer_check(ctl, &keep_alive_printer, &error);
     if (!ok)
         return ctl_report(ctl, &error);
-    enum ctl_renew_end end = ctl_keep_alive(ctl, id, -1, on_renewed, ctl, &error);
-    if (end == CTL_RENEW_FAILED ||
-        (end == CTL_RENEW_LOST && ctl_flag_bool(&ctl->args, &once_flag))) {
+    enum client_renew_end end = ctl_keep_alive(ctl, id, -1, on_renewed, ctl, &error);
+    if (end == CLIENT_RENEW_FAILED ||
+        (end == CLIENT_RENEW_LOST && ctl_flag_bool(&ctl->args, &once_flag))) {
         error.code = CTL_EXIT_BAD_CONNECTION;
         return ctl_report(ctl, &error);
     }
-    if (end == CTL_RENEW_LOST && ctl->format == CTL_SIMPLE)
+    if (end == CLIENT_RENEW_LOST && ctl->format == CTL_SIMPLE)
         fprintf(ctl->out, "lease %016" PRIx64 " expired or revoked.\n", id);
     return CTL_EXIT_SUCCESS;
 }

@@ -215,7 +215,7 @@ static bool changes_follow(struct mirror *m, struct ctl_error *ret_error)
 {
     static const uint8_t lowest[1] = { 0 };
     struct client_error why;
-    struct ctl_watcher *watcher = NULL;
+    struct client_watcher *watcher = NULL;
     Etcdserverpb__WatchResponse *response = NULL;
     Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     request.key = pb_of_slice(m->prefix.size > 0 ? m->prefix : slice_of(lowest, 1));
@@ -223,9 +223,9 @@ static bool changes_follow(struct mirror *m, struct ctl_error *ret_error)
     request.start_revision = m->revision + 1;
     if (!ctl_watcher_open(m->ctl, &watcher, ret_error))
         return false;
-    bool ok = ctl_watcher_add(watcher, 1, &request);
+    bool ok = client_watcher_add(watcher, 1, &request);
     while (ok) {
-        ok = ctl_watcher_next(watcher, -1, &response, &why);
+        ok = client_watcher_next(watcher, UINT64_MAX, -1, &response, &why);
         if (!ok) {
             ctl_error_of_call(&why, ret_error);
             break;
@@ -233,7 +233,7 @@ static bool changes_follow(struct mirror *m, struct ctl_error *ret_error)
         ok = changes_copy(m, response, ret_error);
         protobuf_c_message_free_unpacked(&response->base, NULL);
     }
-    ctl_watcher_close(watcher);
+    client_watcher_close(watcher);
     return ok;
 }
 

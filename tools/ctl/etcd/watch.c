@@ -214,18 +214,18 @@ static enum ctl_exit watch_one(struct ctl *ctl, struct spec *spec)
 {
     struct ctl_error error;
     struct client_error why;
-    struct ctl_watcher *watcher = NULL;
+    struct client_watcher *watcher = NULL;
     Etcdserverpb__WatchResponse *response = NULL;
     if (!ctl_watcher_open(ctl, &watcher, &error))
         return ctl_report(ctl, &error);
-    bool ok = ctl_watcher_add(watcher, 1, &spec->request);
+    bool ok = client_watcher_add(watcher, 1, &spec->request);
     bool is_canceled = false;
-    while (ok && !is_canceled && ctl_watcher_next(watcher, -1, &response, &why)) {
+    while (ok && !is_canceled && client_watcher_next(watcher, UINT64_MAX, -1, &response, &why)) {
         ok = response_show(ctl, spec, response);
         is_canceled = response->canceled;
         protobuf_c_message_free_unpacked(&response->base, NULL);
     }
-    ctl_watcher_close(watcher);
+    client_watcher_close(watcher);
     if (!ok)
         return CTL_EXIT_ERROR;
     if (!is_canceled)
@@ -237,7 +237,7 @@ static enum ctl_exit watch_one(struct ctl *ctl, struct spec *spec)
 
 struct session {
     struct ctl *ctl;
-    struct ctl_watcher *watcher;
+    struct client_watcher *watcher;
     struct spec *specs[CTL_WATCH_COUNT_MAX + 1];
     int64_t spec_count;
     struct arena arena;  /* holds the words of the lines; the watches point to them */
@@ -260,7 +260,7 @@ static bool line_watch(struct session *s, const struct slice *words, size_t coun
     if (spec == NULL || s->spec_count == CTL_WATCH_COUNT_MAX)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "too many watches");
     if (!spec_parse(&args, spec, &why) ||
-        !ctl_watcher_add(s->watcher, s->spec_count + 1, &spec->request)) {
+        !client_watcher_add(s->watcher, s->spec_count + 1, &spec->request)) {
         fprintf(s->ctl->errors, "Invalid command %s (%s)\n", line, why.cause.message);
         return true;
     }
@@ -279,7 +279,7 @@ static bool line_run(struct session *s, const char *line, struct ctl_error *ret_
     else if (slice_equal(words[0], slice_of_text("watch")))
         return line_watch(s, words, count, line, ret_error);
     else if (slice_equal(words[0], slice_of_text("progress")))
-        ctl_watcher_request_progress(s->watcher);
+        client_watcher_request_progress(s->watcher);
     else
         fprintf(s->ctl->errors, "Invalid command %s (only support watch)\n", line);
     return true;
@@ -326,7 +326,7 @@ static enum ctl_exit watch_interactive(struct ctl *ctl)
     arena_init(&s.arena, CTL_TXN_BYTES_MAX);
     bool ok = ctl_watcher_open(ctl, &s.watcher, &error);
     while (ok) {
-        ok = ctl_watcher_next(s.watcher, fileno(ctl->in), &response, &why);
+        ok = client_watcher_next(s.watcher, UINT64_MAX, fileno(ctl->in), &response, &why);
         if (!ok)
             ctl_fail(&error, CTL_EXIT_INTERRUPTED, "watch is canceled by the server\n\n%s",
                      why.message);
@@ -337,7 +337,7 @@ static enum ctl_exit watch_interactive(struct ctl *ctl)
         if (response != NULL)
             protobuf_c_message_free_unpacked(&response->base, NULL);
     }
-    ctl_watcher_close(s.watcher);
+    client_watcher_close(s.watcher);
     for (int64_t i = 1; i <= s.spec_count; i++)
         free(s.specs[i]->range_end);
     buffer_done(&s.input);

@@ -69,13 +69,13 @@ static bool round_is_full(const struct round *round)
     return round->missing == 0 || (round->bytes >= BYTES_MAX && round->sections[0].count > 0);
 }
 
-static bool round_read(struct migration *m, struct round *round, struct ctl_watcher *watcher,
+static bool round_read(struct migration *m, struct round *round, struct client_watcher *watcher,
                        struct ctl_error *ret_error)
 {
     while (!round_is_full(round)) {
         struct client_error why;
         Etcdserverpb__WatchResponse *r = NULL;
-        if (!ctl_watcher_next(watcher, m->timer, &r, &why)) {
+        if (!client_watcher_next(watcher, UINT64_MAX, m->timer, &r, &why)) {
             if (migrate_should_retry(m, &why))
                 continue;
             ctl_error_of_call(&why, ret_error);
@@ -121,16 +121,16 @@ static void round_done(struct round *round)
 static bool round_run(struct migration *m, struct round *round,
                       const Etcdserverpb__WatchCreateRequest *all, struct ctl_error *ret_error)
 {
-    struct ctl_watcher *watcher = NULL;
+    struct client_watcher *watcher = NULL;
     bool ok = ctl_watcher_open(&m->source_ctl, &watcher, ret_error);
     for (size_t i = 0; i < round->count && ok; i++) {
         Etcdserverpb__WatchCreateRequest request = *all;
         request.start_revision = m->revision + 1 + (int64_t)i * SECTION;
         round->sections[i].last = request.start_revision + SECTION - 1;
-        ok = ctl_watcher_add(watcher, (int64_t)i + 1, &request);
+        ok = client_watcher_add(watcher, (int64_t)i + 1, &request);
     }
     ok = ok && round_read(m, round, watcher, ret_error);
-    ctl_watcher_close(watcher);
+    client_watcher_close(watcher);
     return ok && round_apply(m, round, ret_error);
 }
 

@@ -170,14 +170,14 @@ bool migrate_watch_canceled(const Etcdserverpb__WatchResponse *r, struct ctl_err
 }
 
 /* Replicates until the cutover is complete, or until another run supersedes this one. */
-static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_error *ret_error)
+static bool follow(struct migration *m, struct client_watcher *watcher, struct ctl_error *ret_error)
 {
     while (m->cutover.phase != MIGRATE_COMPLETE) {
         struct client_error why;
         Etcdserverpb__WatchResponse *r = NULL;
         bool is_read = m->changes.count > 0 || awaits_compare(m)
-                           ? ctl_watcher_next_now(watcher, &r, &why)
-                           : ctl_watcher_next(watcher, m->timer, &r, &why);
+                           ? client_watcher_next(watcher, 0, -1, &r, &why)
+                           : client_watcher_next(watcher, UINT64_MAX, m->timer, &r, &why);
         if (!is_read) {
             if (migrate_should_retry(m, &why))
                 continue; /* the watcher resumes where it left off */
@@ -298,7 +298,7 @@ static bool failure_handle(struct migration *m, struct ctl_error *error)
 
 static bool migration_run(struct migration *m, struct ctl_error *ret_error)
 {
-    struct ctl_watcher *watcher = NULL;
+    struct client_watcher *watcher = NULL;
     Etcdserverpb__WatchCreateRequest all = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     struct itimerspec each = { .it_value.tv_sec = TICK_S, .it_interval.tv_sec = TICK_S };
     all.key = all.range_end = pb_of_slice(slice_of(all_keys, 1));
@@ -309,8 +309,8 @@ static bool migration_run(struct migration *m, struct ctl_error *ret_error)
     ok = ok && migrate_backlog_replay(m, &all, ret_error) &&
          ctl_watcher_open(&m->source_ctl, &watcher, ret_error);
     all.start_revision = m->revision + 1;
-    ok = ok && ctl_watcher_add(watcher, 1, &all) && follow(m, watcher, ret_error);
-    ctl_watcher_close(watcher);
+    ok = ok && client_watcher_add(watcher, 1, &all) && follow(m, watcher, ret_error);
+    client_watcher_close(watcher);
     if (m->timer >= 0)
         IGNORE(close(m->timer), "nothing was written to it");
     return ok;
