@@ -17,6 +17,7 @@ endif
 endif
 
 include tools/make/build.mk
+include tools/make/library.mk
 include tools/make/examples.mk
 include tools/make/test.mk
 include tools/make/analysis.mk
@@ -30,8 +31,8 @@ include tools/make/package.mk
 check-libraries:
 	@$(LIBRARIES) --check
 
-all: check-libraries ## the programs and their manual pages, in build/
-	+@$(BUILD) binaries $(if $(IS_CROSS),,manuals)
+all: check-libraries ## the programs, their manual pages and the C library, in build/
+	+@$(BUILD) binaries library-bin $(if $(IS_CROSS),,manuals)
 
 clean: ## remove build/
 	rm -rf build

@@ -4,13 +4,13 @@
 
 # The tools that read this file are based on clang, which does not know gcc-specific warnings.
 compile_commands.json: $(GEN_H) ## the compilation database, for clangd and clang-tidy
-	@tools/make/compile-commands $(CC) $(ALL_CPPFLAGS) $(LLHTTP_CPPFLAGS) \
+	@tools/make/compile-commands $(CC) $(ALL_CPPFLAGS) $(LLHTTP_CPPFLAGS) -Itools/library \
 		$(filter-out $(GCC_WARN),$(ALL_CFLAGS)) $(CLANG_WARN) >$@
 
 tidy: ## run clang-tidy on the product, or on T='FILE DIRECTORY...'
 	@tools/make/deps build tidy
 	+@$(BUILD) compile_commands.json
-	@find $(or $(T),$(PRODUCT)) -name '*.c' | xargs -P $$(nproc) -n 8 \
+	@find $(or $(T),$(PRODUCT) tools/library) -name '*.c' | xargs -P $$(nproc) -n 8 \
 		clang-tidy --quiet --extra-arg=-fno-caret-diagnostics
 
 test-clang: deps ## build the product and the tests with clang, and run the fast unit tests
@@ -26,7 +26,7 @@ test-musl: deps ## build with musl, as on Alpine, and run end-to-end tests
 	@tools/make/deps musl
 	@nice tests/package/musl-libraries $(MUSL_LIBRARIES)
 	+@PKG_CONFIG_PATH= PKG_CONFIG_LIBDIR=$(MUSL_LIBRARIES)/lib/pkgconfig $(BUILD) CC=musl-gcc B=build/musl \
-		LDFLAGS=-Wl,-rpath,$(MUSL_LIBRARIES)/lib binaries build/musl/tests/e2e/writers
+		LDFLAGS=-Wl,-rpath,$(MUSL_LIBRARIES)/lib binaries library-bin build/musl/tests/e2e/writers
 	@tests/run musl
 
 # ---- ThreadSanitizer ----

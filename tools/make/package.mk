@@ -20,11 +20,13 @@ manuals: $(PROGRAMS:%=$(B)/man/%.1) $(B)/completion/bash $(B)/completion/zsh
 	@:
 
 PREFIX     ?= /usr/local
+LIBDIR     ?= $(PREFIX)/lib
 SYSCONFDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),/etc,$(PREFIX)/etc)
 # After a build, sudo may have dropped the variables with which the libraries were found.
 install: $(if $(wildcard $(B)/holdfastd),,check-libraries)
-install: binaries manuals ## install programs, manuals and the service: PREFIX= SYSCONFDIR= DESTDIR=
+install: binaries library-bin manuals ## install programs, library, manuals and service: PREFIX= LIBDIR= SYSCONFDIR= DESTDIR=
 	@deploy/install '$(B)' '$(PREFIX)' '$(SYSCONFDIR)' '$(DESTDIR)'
+	@deploy/install-library '$(B)' '$(PREFIX)' '$(LIBDIR)' '$(DESTDIR)'
 
 docs: build-deps ## build the documentation site, build/site/html/index.html
 	@tools/make/deps docs
@@ -66,7 +68,7 @@ train: build/$(HOST_ARCH)/sysroot/components.json
 
 # Not phony, because make does not apply pattern rules to phony targets.
 static-%: build/%/sysroot/components.json
-	+@$(BUILD_STATIC) binaries manuals
+	+@$(BUILD_STATIC) binaries library-bin manuals
 
 static-$(HOST_ARCH): train
 static-$(filter-out $(HOST_ARCH),amd64 arm64): static-$(HOST_ARCH)

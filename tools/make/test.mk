@@ -118,7 +118,7 @@ $(B)/next/holdfastctl: $(CTL_O) $(CLIENT_O) $(NEXT_O) $(call objects,tests/e2e/n
 $(B)/jepsen/wire: $(call objects,jepsen/wire.c) $(LIB)
 	$(LINK)
 
-$(B)/jepsen/load: $(call objects,jepsen/load) $(CLIENT_O) $(LIB)
+$(B)/jepsen/load: $(call objects,jepsen/load) $(B)/lib/libholdfast.a $(CLIENT_O) $(LIB)
 	$(LINK)
 
 $(B)/jepsen/%.so: jepsen/%.c
@@ -130,7 +130,7 @@ unit-bin: $(UNIT)
 sim-bin: $(B)/holdfast-sim
 crash-bin: $(B)/tests/crash/crash_images
 fuzz-bin: $(B)/tests/fuzz/fuzz
-e2e-bin: binaries $(NEXT) $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
+e2e-bin: binaries library-bin $(NEXT) $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
 	$(addprefix $(B)/jepsen/,wire load clock.so gate.so)
 
 ##@ One layer, one suite or one test

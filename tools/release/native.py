@@ -1,4 +1,5 @@
-"""The deb and rpm packages, which have the same files. Their scripts are in deploy/deb and deploy/rpm."""
+"""The deb and rpm packages, which have the same files, and the deb of the C library. The scripts are in deploy/deb
+and deploy/rpm."""
 
 import email.utils
 import hashlib
@@ -20,8 +21,12 @@ tools for benchmarking and checking a cluster."""
 
 def install(programs, root):
     programs.install(root, "/usr", "/etc")
-    for page in list(root.glob("usr/share/man/man1/*")):
-        page.with_suffix(".1.gz").write_bytes(compress(page.read_bytes()))
+    compress_manuals(root)
+
+
+def compress_manuals(root):
+    for page in list(root.glob("usr/share/man/man*/*")):
+        page.with_name(f"{page.name}.gz").write_bytes(compress(page.read_bytes()))
         page.unlink()
 
 
@@ -35,35 +40,61 @@ def set_times(root):
         os.utime(file, (EPOCH, EPOCH), follow_symlinks=False)
 
 
-def deb(programs, root, out):
-    install(programs, root)
+def build_deb(package, fields, programs, root, out):
     changelog = (f"holdfast ({programs.version}) unstable; urgency=medium\n\n"
                  f"  * Release {programs.version}; see CHANGELOG.md for the changes.\n\n"
                  f" -- {MAINTAINER}  {email.utils.format_datetime(TIME)}\n")
-    (root / "usr/share/doc/holdfast/changelog.gz").write_bytes(compress(changelog.encode()))
+    (root / f"usr/share/doc/{package}/changelog.gz").write_bytes(compress(changelog.encode()))
     files = files_below(root, "usr")
     fields = {
-        "Package": "holdfast", "Version": programs.version, "Architecture": programs.arch,
+        "Package": package, "Version": programs.version, "Architecture": programs.arch,
         "Maintainer": MAINTAINER,
         "Installed-Size": sum((root / file).stat().st_size for file in files) // 1024,
+        **fields,
+    }
+    control = root / "DEBIAN"
+    (control / "control").write_text("".join(f"{name}: {value}\n" for name, value in fields.items()))
+    (control / "md5sums").write_text(
+        "".join(f"{hashlib.md5((root / file).read_bytes()).hexdigest()}  {file}\n" for file in files))
+    set_times(root)
+    output("dpkg-deb", "--root-owner-group", "--threads-max=1", "-Zxz", "-z3", "--build", root, out)
+
+
+def deb(programs, root, out):
+    install(programs, root)
+    control = root / "DEBIAN"
+    control.mkdir()
+    (control / "conffiles").write_text("".join(f"/{file}\n" for file in files_below(root, "etc")))
+    for script in pathlib.Path("deploy/deb").iterdir():
+        shutil.copyfile(script, control / script.name)
+        (control / script.name).chmod(0o755)
+    build_deb("holdfast", {
         # Without CA certificates, no S3 server is trusted.
         "Depends": "ca-certificates, init-system-helpers (>= 1.54~), "
                    "systemd | systemd-standalone-sysusers | systemd-sysusers",
         "Static-Built-Using": ", ".join(f"{c['name']} (= {c['version']})" for c in programs.components),
         "Section": "database", "Priority": "optional",
         "Description": "\n ".join([SUMMARY, *DESCRIPTION.splitlines()]),
-    }
-    control = root / "DEBIAN"
-    control.mkdir()
-    (control / "control").write_text("".join(f"{name}: {value}\n" for name, value in fields.items()))
-    (control / "conffiles").write_text("".join(f"/{file}\n" for file in files_below(root, "etc")))
-    (control / "md5sums").write_text(
-        "".join(f"{hashlib.md5((root / file).read_bytes()).hexdigest()}  {file}\n" for file in files))
-    for script in pathlib.Path("deploy/deb").iterdir():
-        shutil.copyfile(script, control / script.name)
-        (control / script.name).chmod(0o755)
-    set_times(root)
-    output("dpkg-deb", "--root-owner-group", "--threads-max=1", "-Zxz", "-z3", "--build", root, out)
+    }, programs, root, out)
+
+
+def library_deb(programs, root, out):
+    """Unlike the programs, the library uses the system's libraries, which the application may link too."""
+    libdir = f"usr/lib/{programs.machine}-linux-gnu"
+    output("deploy/install-library", programs.build, "/usr", f"/{libdir}", root)
+    for name in ("libholdfast.a", "libholdfast.so"):
+        programs.objcopy("-D", "--strip-debug", (root / libdir / name).resolve())
+    compress_manuals(root)
+    shutil.copyfile("LICENSE", root / "usr/share/doc/libholdfast-dev/copyright")
+    (root / "DEBIAN").mkdir()
+    (root / "DEBIAN/triggers").write_text("activate-noawait ldconfig\n")
+    build_deb("libholdfast-dev", {
+        "Source": "holdfast",
+        "Depends": "libc6 (>= 2.34), libnghttp2-dev, libprotobuf-c-dev, libssl-dev (>= 3)",
+        "Section": "libdevel", "Priority": "optional",
+        "Description": "C client library for Holdfast and etcd (experimental)\n"
+                       " This package contains the header, and the static and shared libraries.",
+    }, programs, root, out)
 
 
 def rpm(programs, work, out):
