@@ -4,7 +4,7 @@
 
 
 def bytes_field(number, payload):
-    return bytes([number << 3 | 2, len(payload)]) + payload
+    return bytes([number << 3 | 2]) + number_field(0, len(payload))[1:] + payload
 
 
 def number_field(number, value):

@@ -44,6 +44,13 @@ def test_the_tarball_runs_a_cluster_from_any_path_in_an_empty_system(container, 
     container.wait_for("every acknowledged write is on every member")
 
 
+def test_a_program_links_against_the_development_package(tmp_path, arch):
+    run(["dpkg-deb", "-x", artifact(f"libholdfast-dev_*_{arch}.deb"), tmp_path])
+    libdir, = tmp_path.glob("usr/lib/*")
+    run([f"{BUILD}/{arch}/sysroot/cc", tmp_path / "usr/share/doc/libholdfast-dev/examples/lock.c",
+         f"-I{tmp_path}/usr/include", f"-L{libdir}", "-lholdfast", "-o", tmp_path / "lock"])
+
+
 def test_the_image_is_small(arch):
     assert os.path.getsize(artifact(f"holdfast-*-{arch}-image.tar")) <= 30_000_000
 
