@@ -74,6 +74,7 @@ nav:
       - holdfastctl: reference/holdfastctl.md
       - holdfast-bench: reference/holdfast-bench.md
       - holdfast-check: reference/holdfast-check.md
+      - C client library: docs/c-library.md
       - Compatibility with etcd: docs/compatibility.md
       - Limits: docs/limits.md
       - The lifecycle of a node: docs/lifecycle.md
