@@ -56,7 +56,7 @@ nav:
       - Backups: docs/backup.md
       - Test and prune the backup: docs/how-to/verify-backups.md
       - Automatic restore: docs/automatic-restore.md
-      - Restore deleted keys: docs/how-to/restore-deleted-keys.md
+      - Undo an incident: docs/how-to/undo-an-incident.md
       - Undelete a Kubernetes namespace: docs/kubernetes-undelete.md
       - Restore a lost cluster: docs/how-to/restore-a-lost-cluster.md
       - Restore a snapshot: docs/how-to/restore-a-snapshot.md

@@ -10,7 +10,7 @@ import tempfile
 import time
 
 from harness.backup import fill, restore_member, wait_archived
-from harness.cluster import Cluster, ctl, holdfastctl, wait_until
+from harness.cluster import Cluster, ctl, holdfastctl, status, wait_until
 from harness.faults import Writers
 from harness.metrics import metric
 
@@ -62,14 +62,13 @@ def a_prefix_is_deleted(cluster, repository):
     before = holdfastctl(endpoints, "get", "board/", "--prefix").stdout
     with Writers(cluster.nodes, count=16) as writers:
         writers.run().wait(1000)
+        since = f"--since={status(cluster.nodes[0])['header']['revision']}"
         holdfastctl(endpoints, "del", "board/", "--prefix")
         report(f"a client deletes board/ and its {BOARD_KEYS} keys while others keep writing")
-        wait_archived(cluster)
-        ctl("restore", "--repository", repository, "--before-delete-of", "board/000", "--prefix",
-            "board/", "--into", endpoints)
+        holdfastctl(endpoints, "undo", "--repository", repository, "--prefix=board/", since, "--yes")
         after = holdfastctl(endpoints, "get", "board/", "--prefix").stdout
         writers.stop()
-    report(f"holdfastctl restore --before-delete-of board/000: {after.count(b'board/')} keys restored")
+    report(f"holdfastctl undo --prefix=board/ {since}: {after.count(b'board/')} keys restored")
     return after == before
 
 

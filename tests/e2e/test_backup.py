@@ -11,7 +11,7 @@ import urllib.request
 import pytest
 
 from harness.backup import Backup, add_base_backup, copy_archive, fill, wait_archived
-from harness.cluster import HOLDFASTCTL, STOPPED, Cluster, Node, free_ports, holdfastctl, run, wait_until
+from harness.cluster import HOLDFASTCTL, STOPPED, Cluster, Node, free_ports, holdfastctl, run, status, wait_until
 from harness.faults import Rpc
 from harness.metrics import metric
 
@@ -355,13 +355,16 @@ def test_large_values_are_restored_from_before_a_gap(saved, backup):
     with Rpc(saved.nodes[0]) as rpc:
         rpc.put(b"large/a", b"a" * (500 << 10))
         rpc.put(b"large/b", b"b" * (1400 << 10))
+    revision = status(saved.nodes[0])["header"]["revision"]
     for words in (["del", "large/", "--prefix"], ["put", "lost", "1"], ["put", "last", "1"]):
         holdfastctl(saved.endpoints, *words)
         wait_archived(saved)
     backup.segments()[-2].unlink()
-    output = backup.ctl("restore", "--before-delete-of", "large/a", "--prefix", "large/", "--into",
+    output = backup.ctl("restore", "--revision", str(revision), "--prefix", "large/", "--into",
                         saved.endpoints)
-    assert "Restored  2 of 2 keys" in output and "a later deletion may be missing" in output
+    assert "Restored  2 of 2 keys" in output
+    output = backup.ctl("undo", "--endpoints", saved.endpoints, "--prefix=l", f"--since={revision}", "--by=x", check=False)
+    assert "Error" in output and "Changes" not in output, "undo has read past the gap"
 
 
 def test_foreign_and_unsigned_restore_points_are_rejected(saved, backup):

@@ -56,7 +56,8 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     wait_until(lambda: len(list(backup.root.glob("*/*/base/*/manifest"))) == 2, "no new timeline")
     gap = f"cannot read revisions {revision} to {revision}"
     into = ["--prefix", "k", "--into", saved.endpoints]
-    assert gap in backup.ctl("restore", "--before-delete-of", "k", *into, check=False)
+    undelete = ["restore", "--kubernetes-namespace", "shop", "--into", saved.endpoints]
+    assert gap in backup.ctl(*undelete, check=False)
     for command in "history", "blame":
         output = backup.ctl(command, "k", check=False)
         assert gap in output and " put " in output and "Error: the list is incomplete" in output
@@ -71,7 +72,7 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     manifest, = (m for m in backup.root.glob("*/*/base/*/manifest") if old not in m.parents)
     manifest.unlink()
     for words in (["backup", "mark", "m", "--revision", "2"], ["history", "k"], ["diff", "2", "latest"],
-                  ["restore", "--before-delete-of", "k", *into]):
+                  undelete):
         assert "started a new timeline" in backup.ctl(*words, check=False)
 
 

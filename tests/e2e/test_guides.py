@@ -114,11 +114,12 @@ def test_credentials(prod):
 
 
 def test_backups(prod):
-    prod.sh("holdfastctl put board/1 a; holdfastctl put board/2 b; holdfastctl del board/ --prefix")
-    prod.follow("restore-deleted-keys")
+    prod.sh("holdfastctl backup now; (echo; seq -f 'put board/%g text' 100; echo; echo) | holdfastctl txn")
+    prod.sh("holdfastctl del board/ --prefix")
+    prod.follow("undo-an-incident")
     prod.sh("holdfastctl del board/1")
-    prod.sh("ssh 10.0.0.1 sudo holdfastctl restore --prefix board/ --revision 4 --keys - <prod/operator/recovery.key",
-            "…\nRestored  1 of 2 keys\n…")
+    prod.sh("ssh 10.0.0.1 sudo holdfastctl restore --prefix board/ --revision 3 --keys - <prod/operator/recovery.key",
+            "…\nRestored  1 of 100 keys\n…")
     prod.sh("holdfastctl --endpoints 10.0.0.1:2379 snapshot save backup.db; holdfastctl put greeting later")
     prod.on(MEMBERS[:1], "systemctl start holdfast-backup@verify.service")
     prod.follow("verify-backups")

@@ -40,7 +40,7 @@ def test_a_cluster_that_lost_all_members_is_restored(archived, repository):
     assert [base64.b64decode(c["value"]) for c in changes] == [
         b"text 8", b"changed", b"changed again"]
     assert [c["revision"] > BUMP for c in changes] == [False, False, True]
-    output = ctl("restore", "--repository", repository, "--before-delete-of", "key007", "--prefix",
+    output = ctl("restore", "--repository", repository, "--revision", str(revision - 2), "--prefix",
                  "key007", "--into", archived.endpoints)
     assert "Restored  1 of 1 keys\n" in output
 
@@ -76,7 +76,7 @@ def test_a_prefix_that_was_deleted_by_mistake_is_restored(archived, repository):
     now = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
     assert "the archive ends before this time" in ctl("diff", str(revision), now, "--repository", repository)
 
-    back = ["restore", "--repository", repository, "--before-delete-of", "board/000", "--prefix",
+    back = ["restore", "--repository", repository, "--revision", str(revision - 3), "--prefix",
             "board/", "--into", endpoints]
     output = ctl(*back, "--dry-run")
     assert "missing   board/000\n" in output and "changed   board/005\n" in output
@@ -96,9 +96,8 @@ def test_a_prefix_restore_that_finds_nothing_fails(archived, repository):
     holdfastctl(archived.endpoints, "put", "board/1", "first")
     holdfastctl(archived.endpoints, "del", "board/1")
     wait_archived(archived)
-    for flags, why in [(["--prefix=board/"], 'prefix "board/" at revision 3; check --prefix, and add --before-delete-of'),
-                       (["--prefix=bord/", "--revision=2", "--dry-run"], 'no key has the prefix "bord/" at revision 2'),
-                       (["--prefix=/board/", "--before-delete-of=board/1"], 'does not have the prefix "/board/"')]:
+    for flags, why in [(["--prefix=board/"], 'prefix "board/" at revision 3; check --prefix, and add a recovery target'),
+                       (["--prefix=bord/", "--revision=2", "--dry-run"], 'no key has the prefix "bord/" at revision 2')]:
         result = run([HOLDFASTCTL, "restore", "--repository", repository, "--into", archived.endpoints, *flags],
                      check=False)
         assert result.returncode != 0 and why in result.stderr.decode() and b" of 0 keys" not in result.stdout
@@ -128,7 +127,7 @@ def test_the_last_deletion_is_not_looked_for_in_an_archive_that_lags(archived, r
     wait_archived(archived)
     copy_archive(pathlib.Path(repository[7:]), tmp_path / "behind")
     holdfastctl(archived.endpoints, "del", "key")
-    back = ["restore", "--before-delete-of", "key", "--prefix", "key", "--into", archived.endpoints, "--repository"]
+    back = ["undo", "--since=4", "--until=0s ago", "--yes", "--prefix", "key", "--endpoints", archived.endpoints, "--repository"]
     assert "the last deletion may be missing" in ctl(*back, f"file://{tmp_path}/behind", check=False)
     ctl(*back, repository)
     assert holdfastctl(archived.endpoints, "get", "key", "--print-value-only").stdout == b"current\n"

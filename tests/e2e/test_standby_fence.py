@@ -108,13 +108,3 @@ def test_lost_users_and_leases_are_reported(archived, standby, repository):
     assert "users, roles" in output and "leases were granted" in output and "Nothing was written" not in output
 
 
-def test_a_restore_before_a_deletion_has_the_users_of_that_time(archived, repository):
-    holdfastctl(archived.endpoints, "put", "key", "value")
-    holdfastctl(archived.endpoints, "user", "add", "late:secret")
-    holdfastctl(archived.endpoints, "del", "key")
-    wait_archived(archived)
-    with Cluster(1) as restored:
-        [node] = restored.nodes
-        restore_member(node, repository, "--before-delete-of", "key")
-        restored.start()
-        assert users(node) == ["late"]

@@ -81,6 +81,7 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_snapshot_restore_command,
     &ctl_hashkv_command,
 
+    &ctl_undo_command,
     &ctl_history_command,
     &ctl_blame_command,
     &ctl_diff_command,
@@ -114,7 +115,7 @@ const struct ctl_task ctl_tasks[] = {
     { "MAINTAIN AND UPGRADE", &ctl_maintenance_command },
     { "SECURE A CLUSTER", &ctl_certs_command },
     { "BACK UP", &ctl_backup_init_command },
-    { "INVESTIGATE AND RECOVER", &ctl_history_command },
+    { "INVESTIGATE AND RECOVER", &ctl_undo_command },
     { "FAIL OVER", &ctl_standby_status_command },
     { "MOVE DATA BETWEEN CLUSTERS", &ctl_migrate_command },
     { "GET HELP", &ctl_help_command },

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/assert.h"
 #include "base/duration.h"
 
 enum { DURATION_BYTES_MAX = 32 };
@@ -25,11 +26,10 @@ static bool ago_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
     return true;
 }
 
-/* Parses ".345" as 345. Without a fraction, yields 999 to include the whole second. */
+/* Parses ".345" as 345. Without a fraction, leaves *ret_ms as it is. */
 static const char *fraction_parse(const char *at, uint64_t *ret_ms)
 {
     uint64_t unit = 100;
-    *ret_ms = 999;
     if (*at != '.' && *at != ',')
         return at;
     *ret_ms = 0;
@@ -51,17 +51,27 @@ static const char *offset_parse(const char *at, int64_t *ret_s)
     return at + 1 + size;
 }
 
-bool time_spec_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
+/* Sets the date to today's, locally or at the given offset. */
+static void date_default(struct tm *when, uint64_t now_ms, bool is_local, int64_t offset_s)
 {
-    struct tm when = { .tm_isdst = -1 };
-    uint64_t fraction_ms = 999;
+    const time_t now = (time_t)(now_ms / 1000) + offset_s;
+    struct tm today = { 0 };
+    IGNORE((is_local ? localtime_r : gmtime_r)(&now, &today) == NULL, "the time is then rejected");
+    when->tm_year = today.tm_year;
+    when->tm_mon = today.tm_mon;
+    when->tm_mday = today.tm_mday;
+}
+
+static bool parse(const char *text, uint64_t now_ms, bool is_end, uint64_t *ret_wall_ms)
+{
+    struct tm when = { .tm_isdst = -1, .tm_sec = is_end ? 59 : 0 };
+    uint64_t fraction_ms = is_end ? 999 : 0;
     int64_t offset_s = 0;
     if (ago_parse(text, now_ms, ret_wall_ms))
         return true;
     const char *at = strptime(text, "%Y-%m-%d", &when);
-    if (at == NULL || (*at != 'T' && *at != ' '))
-        return false;
-    at = strptime(at + 1, "%H:%M", &when);
+    bool has_date = at != NULL && (*at == 'T' || *at == ' ');
+    at = strptime(has_date ? at + 1 : text, "%H:%M", &when);
     if (at == NULL)
         return false;
     if (*at == ':') {
@@ -69,8 +79,6 @@ bool time_spec_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
         if (at == NULL)
             return false;
         at = fraction_parse(at, &fraction_ms);
-    } else {
-        when.tm_sec = 59;
     }
     bool is_local = *at == '\0';
     if (*at == 'Z')
@@ -79,9 +87,21 @@ bool time_spec_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
         at = offset_parse(at, &offset_s);
     if (at == NULL || *at != '\0')
         return false;
+    if (!has_date)
+        date_default(&when, now_ms, is_local, offset_s);
     int64_t seconds = (is_local ? mktime(&when) : timegm(&when)) - offset_s;
     if (seconds < 0)
         return false;
     *ret_wall_ms = (uint64_t)seconds * 1000 + fraction_ms;
     return true;
+}
+
+bool time_spec_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
+{
+    return parse(text, now_ms, true, ret_wall_ms);
+}
+
+bool time_spec_parse_start(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
+{
+    return parse(text, now_ms, false, ret_wall_ms);
 }

@@ -104,7 +104,7 @@ const struct ctl_command ctl_backup_drill_command = {
     .arguments = "--repository <URL>",
     .summary = "Tests a restore into a temporary directory and reports the recovery time",
     .details = "Restores to the end of the archive, or to the recovery target given by --time,\n"
-               "--revision, --mark or --before-delete-of, and starts a server on the result.\n"
+               "--revision or --mark, and starts a server on the result.\n"
                "Exits with status 1 on failure. Run it regularly on a machine comparable to the\n"
                "cluster's members.",
     .examples = "holdfastctl backup drill --repository s3://bucket/prefix --keys recovery.key\n"

@@ -30,19 +30,11 @@ enum {
     ARCHIVE_POLL_MS = 200,
 };
 
-/* A key from the archive, and its current state in the cluster. */
-struct item {
-    struct kv_record record;
-    int64_t mod_revision; /* 0: the cluster does not have the key */
-    bool is_same;
-    bool is_conflict; /* a client has put or deleted it since prefix.start.revision */
-};
-
 struct prefix {
     struct source *source;
     struct client *client;
     struct slice prefix;
-    struct prefix_cluster start; /* when the command began */
+    struct revert_cluster start; /* when the command began */
     bool is_dry;
     bool overwrites;
     bool includes_leased;
@@ -50,7 +42,7 @@ struct prefix {
     struct kv_cursor *cursor;
     struct arena arena; /* for the cursor */
     struct arena batch_arena;
-    struct item items[PREFIX_BATCH_KEYS];
+    struct revert_item items[REVERT_BATCH_KEYS];
     size_t count;
     struct {
         uint64_t keys;
@@ -77,7 +69,7 @@ static bool item_add(struct prefix *p, struct kv_record *record, struct ctl_erro
         !arena_copy(&p->batch_arena, record->key, &record->key) ||
         !arena_copy(&p->batch_arena, record->value, &record->value))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
-    p->items[p->count++] = (struct item){ .record = *record };
+    p->items[p->count++] = (struct revert_item){ .key = record->key, .value = record->value };
     return true;
 }
 
@@ -87,7 +79,7 @@ static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_
     size_t bytes = 0;
     p->count = 0;
     arena_reset(&p->batch_arena);
-    while (p->count < PREFIX_BATCH_KEYS && bytes < PREFIX_BATCH_BYTES) {
+    while (p->count < REVERT_BATCH_KEYS && bytes < REVERT_BATCH_BYTES) {
         struct kv_record record;
         bool found;
         if (kv_cursor_next(p->cursor, &record, &found) != KV_OK)
@@ -107,257 +99,58 @@ static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_
     return true;
 }
 
-/* ---- writing to the cluster ---- */
-
-static bool txn_try(struct prefix *p, Etcdserverpb__TxnRequest *request,
-                    Etcdserverpb__TxnResponse **ret_response, struct client_error *ret_why)
-{
-    ProtobufCMessage *response = NULL;
-    bool ok = client_call(p->client, &client_kv_txn, &request->base, &response, ret_why);
-    *ret_response = (Etcdserverpb__TxnResponse *)response;
-    return ok;
-}
-
-static bool txn_call(struct prefix *p, Etcdserverpb__TxnRequest *request,
-                     Etcdserverpb__TxnResponse **ret_response, struct ctl_error *ret_error)
-{
-    struct client_error why;
-    if (txn_try(p, request, ret_response, &why))
-        return true;
-    ctl_error_of_call(&why, ret_error);
-    return false;
-}
-
-/* Uses a transaction without operations, which needs no permission on any key. */
-bool prefix_cluster_read(struct client *client, struct prefix_cluster *ret_cluster,
-                         struct ctl_error *ret_error)
-{
-    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    ProtobufCMessage *response;
-    struct client_error why;
-    if (!client_call(client, &client_kv_txn, &request.base, &response, &why)) {
-        ctl_error_of_call(&why, ret_error);
-        return false;
-    }
-    const Etcdserverpb__ResponseHeader *header = ((Etcdserverpb__TxnResponse *)response)->header;
-    ret_cluster->id = header != NULL ? header->cluster_id : 0;
-    ret_cluster->revision = header != NULL ? header->revision : 0;
-    protobuf_c_message_free_unpacked(response, NULL);
-    return true;
-}
-
-static void *batch_alloc(struct prefix *p, size_t size)
-{
-    void *memory = arena_zalloc(&p->batch_arena, size);
-    ASSERT(memory != NULL); /* ARENA_BYTES_MAX is enough for a full batch */
-    return memory;
-}
-
-static Etcdserverpb__RequestOp *get_make(struct prefix *p, struct slice key)
-{
-    Etcdserverpb__RequestOp *op = batch_alloc(p, sizeof *op);
-    Etcdserverpb__RangeRequest *get = batch_alloc(p, sizeof *get);
-    etcdserverpb__request_op__init(op);
-    etcdserverpb__range_request__init(get);
-    get->key = pb_of_slice(key);
-    op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
-    op->request_range = get;
-    return op;
-}
-
-/* Reads the batch's keys from the cluster and compares their values. */
-static bool batch_compare(struct prefix *p, struct ctl_error *ret_error)
-{
-    Etcdserverpb__RequestOp *gets[PREFIX_BATCH_KEYS];
-    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    Etcdserverpb__TxnResponse *response;
-    for (size_t i = 0; i < p->count; i++)
-        gets[i] = get_make(p, p->items[i].record.key);
-    request.success = gets;
-    request.n_success = p->count;
-    if (!txn_call(p, &request, &response, ret_error))
-        return false;
-    for (size_t i = 0; i < p->count && i < response->n_responses; i++) {
-        const Etcdserverpb__RangeResponse *got = response->responses[i]->response_range;
-        struct item *item = &p->items[i];
-        if (got == NULL || got->n_kvs == 0)
-            continue;
-        item->mod_revision = got->kvs[0]->mod_revision;
-        item->is_same = slice_equal(slice_of_pb(got->kvs[0]->value), item->record.value);
-        item->is_conflict = !item->is_same && item->mod_revision > p->start.revision;
-    }
-    protobuf_c_message_free_unpacked(&response->base, NULL);
-    return true;
-}
-
-/* Finds the missing keys that still existed when the command began. */
-static bool batch_find_deleted(struct prefix *p, struct ctl_error *ret_error)
-{
-    Etcdserverpb__RequestOp *gets[PREFIX_BATCH_KEYS];
-    struct item *missing[PREFIX_BATCH_KEYS];
-    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    Etcdserverpb__TxnResponse *response;
-    struct client_error why;
-    request.success = gets;
-    for (size_t i = 0; i < p->count; i++) {
-        if (p->items[i].mod_revision != 0)
-            continue;
-        Etcdserverpb__RequestOp *get = get_make(p, p->items[i].record.key);
-        get->request_range->revision = p->start.revision;
-        get->request_range->count_only = true;
-        missing[request.n_success] = &p->items[i];
-        gets[request.n_success++] = get;
-    }
-    if (request.n_success == 0)
-        return true;
-    if (!txn_try(p, &request, &response, &why)) {
-        if (why.code == GRPC_OUT_OF_RANGE)
-            return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                            "the cluster was compacted during the restore, so it is unknown which "
-                            "keys clients have deleted; run the command again to restore the rest");
-        ctl_error_of_call(&why, ret_error);
-        return false;
-    }
-    for (size_t i = 0; i < request.n_success && i < response->n_responses; i++) {
-        const Etcdserverpb__RangeResponse *got = response->responses[i]->response_range;
-        missing[i]->is_conflict = got != NULL && got->count > 0;
-    }
-    protobuf_c_message_free_unpacked(&response->base, NULL);
-    return true;
-}
-
-static bool needs_put(const struct prefix *p, const struct item *item)
-{
-    return !item->is_conflict && (item->mod_revision == 0 || (!item->is_same && p->overwrites));
-}
-
-Etcdserverpb__Compare *prefix_compare_init(Etcdserverpb__Compare *compare, struct slice key,
-                                           int64_t mod_revision)
-{
-    etcdserverpb__compare__init(compare);
-    compare->key = pb_of_slice(key);
-    compare->result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL;
-    compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
-    compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
-    compare->mod_revision = mod_revision;
-    return compare;
-}
-
-Etcdserverpb__RequestOp *prefix_put_init(Etcdserverpb__RequestOp *op, Etcdserverpb__PutRequest *put,
-                                         struct slice key, struct slice value)
-{
-    etcdserverpb__request_op__init(op);
-    etcdserverpb__put_request__init(put);
-    put->key = pb_of_slice(key);
-    put->value = pb_of_slice(value);
-    op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
-    op->request_put = put;
-    return op;
-}
-
-/* Puts the selected keys of items[from, to) if none of them has changed since it was compared. */
-static bool items_put(struct prefix *p, size_t from, size_t to, bool *ret_done,
-                      struct ctl_error *ret_error)
-{
-    Etcdserverpb__Compare *compares[PREFIX_BATCH_KEYS];
-    Etcdserverpb__RequestOp *puts[PREFIX_BATCH_KEYS];
-    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    Etcdserverpb__TxnResponse *response;
-    size_t count = 0;
-    *ret_done = true;
-    for (size_t i = from; i < to; i++) {
-        const struct item *item = &p->items[i];
-        if (!needs_put(p, item))
-            continue;
-        Etcdserverpb__Compare *compare = batch_alloc(p, sizeof *compare);
-        Etcdserverpb__RequestOp *op = batch_alloc(p, sizeof *op);
-        Etcdserverpb__PutRequest *put = batch_alloc(p, sizeof *put);
-        compares[count] = prefix_compare_init(compare, item->record.key, item->mod_revision);
-        puts[count++] = prefix_put_init(op, put, item->record.key, item->record.value);
-    }
-    if (count == 0)
-        return true;
-    request.compare = compares;
-    request.n_compare = count;
-    request.success = puts;
-    request.n_success = count;
-    if (!txn_call(p, &request, &response, ret_error))
-        return false;
-    *ret_done = response->succeeded;
-    p->tally.written += *ret_done ? count : 0;
-    protobuf_c_message_free_unpacked(&response->base, NULL);
-    return true;
-}
-
-/* Puts items[from, to) in one transaction or, if that conflicts with a client's write, one by
- * one. */
-static bool chunk_put(struct prefix *p, size_t from, size_t to, struct ctl_error *ret_error)
-{
-    bool is_done;
-    if (!items_put(p, from, to, &is_done, ret_error))
-        return false;
-    for (size_t i = from; i < to && !is_done; i++) {
-        bool is_put;
-        if (!items_put(p, i, i + 1, &is_put, ret_error))
-            return false;
-        p->tally.conflicts += !is_put;
-    }
-    return true;
-}
-
-/* Splits the batch into transactions of at most PREFIX_BATCH_BYTES, or else a single key. Each key
- * counts twice: in the compare and in the put. */
-static bool batch_put(struct prefix *p, struct ctl_error *ret_error)
-{
-    size_t from = 0, bytes = 0;
-    for (size_t i = 0; i < p->count; i++) {
-        size_t size = 2 * p->items[i].record.key.size + p->items[i].record.value.size;
-        if (bytes + size > PREFIX_BATCH_BYTES) {
-            if (!chunk_put(p, from, i, ret_error))
-                return false;
-            from = i;
-            bytes = 0;
-        }
-        bytes += size;
-    }
-    return chunk_put(p, from, p->count, ret_error);
-}
-
 /* ---- the restore ---- */
 
-static void batch_report(struct prefix *p)
+/* `start` is the same key as of the start of the command. */
+static void item_judge(struct prefix *p, struct revert_item *item, const struct revert_item *start)
 {
     FILE *out = p->source->ctl->out;
-    for (size_t i = 0; i < p->count; i++) {
-        const struct item *item = &p->items[i];
-        p->tally.conflicts += item->is_conflict;
-        if (item->is_conflict)
-            continue;
-        p->tally.missing += item->mod_revision == 0;
-        p->tally.same += item->is_same;
-        p->tally.changed += item->mod_revision != 0 && !item->is_same;
-        if (!p->is_dry || item->is_same)
-            continue;
-        fputs(item->mod_revision == 0 ? "missing   " : "changed   ", out);
-        text_print_safe(out, item->record.key);
-        fputc('\n', out);
+    bool is_missing = item->live_revision == 0;
+    if (item->is_same) {
+        p->tally.same++;
+        return;
     }
+    if (is_missing ? start->live_revision != 0 : item->live_revision > p->start.revision) {
+        p->tally.conflicts++;
+        return;
+    }
+    p->tally.missing += is_missing;
+    p->tally.changed += !is_missing;
+    item->is_wanted = !p->is_dry && (is_missing || p->overwrites);
+    if (!p->is_dry)
+        return;
+    fputs(is_missing ? "missing   " : "changed   ", out);
+    text_print_safe(out, item->key);
+    fputc('\n', out);
+}
+
+static bool batch_restore(struct prefix *p, struct ctl_error *ret_error)
+{
+    struct revert_item at_start[REVERT_BATCH_KEYS];
+    bool has_missing = false;
+    if (!revert_read(p->client, 0, p->items, p->count, ret_error))
+        return false;
+    for (size_t i = 0; i < p->count; i++) {
+        at_start[i] = p->items[i];
+        has_missing |= p->items[i].live_revision == 0;
+    }
+    if (has_missing && !revert_read(p->client, p->start.revision, at_start, p->count, ret_error))
+        return false;
+    for (size_t i = 0; i < p->count; i++)
+        item_judge(p, &p->items[i], &at_start[i]);
+    bool ok = revert_write(p->client, p->items, p->count, ret_error);
+    for (size_t i = 0; i < p->count; i++) {
+        p->tally.written += p->items[i].put_revision != 0;
+        p->tally.conflicts += ok && p->items[i].is_wanted && p->items[i].put_revision == 0;
+    }
+    return ok;
 }
 
 static bool keys_restore(struct prefix *p, struct ctl_error *ret_error)
 {
-    bool is_end = false;
-    while (!is_end) {
-        if (!batch_gather(p, &is_end, ret_error))
+    for (bool is_end = false; !is_end;)
+        if (!batch_gather(p, &is_end, ret_error) || !batch_restore(p, ret_error))
             return false;
-        if (p->count == 0)
-            continue;
-        if (!batch_compare(p, ret_error) || !batch_find_deleted(p, ret_error))
-            return false;
-        batch_report(p);
-        if (!p->is_dry && !batch_put(p, ret_error))
-            return false;
-    }
     return true;
 }
 
@@ -436,7 +229,7 @@ static bool keys_check(const struct prefix *p, int64_t revision, struct ctl_erro
                     (int)p->prefix.size, (const char *)p->prefix.data, revision,
                     target_is_given(p->source->ctl)
                         ? "that the recovery target is a point at which the keys existed"
-                        : "add --before-delete-of KEY to restore from before a deletion");
+                        : "add a recovery target, or use `holdfastctl undo`");
 }
 
 static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *ret_error)
@@ -480,7 +273,7 @@ bool prefix_replay(struct source *s, const struct plan *plan, struct replay **re
     return false;
 }
 
-static bool archive_await(struct source *s, int64_t revision, struct ctl_error *ret_error)
+bool prefix_await_revision(struct source *s, int64_t revision, struct ctl_error *ret_error)
 {
     uint64_t end_ms = clock_now_ms() + ARCHIVE_WAIT_MS;
     /* The revision is 0 if the archive does not say, and a new timeline has an error of its own. */
@@ -491,7 +284,7 @@ static bool archive_await(struct source *s, int64_t revision, struct ctl_error *
                             "the archive ends at revision %" PRId64
                             ", but the cluster is at %" PRId64
                             ", so the last deletion may be missing; check that the leader is "
-                            "archiving (/readyz?verbose), or use --revision",
+                            "archiving (/readyz?verbose)",
                             end, revision);
         clock_sleep_ms(ARCHIVE_POLL_MS);
         catalog_done(&s->catalog);
@@ -504,14 +297,14 @@ static bool archive_await(struct source *s, int64_t revision, struct ctl_error *
 
 bool prefix_await_archive(struct source *s, struct ctl_error *ret_error)
 {
-    if (!prefix_is_requested(s->ctl) || s->catalog.is_chosen)
+    if (s->catalog.is_chosen)
         return true;
     struct client *client = NULL;
-    struct prefix_cluster live;
+    struct revert_cluster live;
     bool ok = prefix_connect(s->ctl, &client, ret_error) &&
-              prefix_cluster_read(client, &live, ret_error) &&
+              revert_cluster_read(client, &live, ret_error) &&
               (live.id != s->catalog.timeline.id.cluster_id ||
-               archive_await(s, live.revision, ret_error));
+               prefix_await_revision(s, live.revision, ret_error));
     client_close(client);
     return ok;
 }
@@ -531,7 +324,7 @@ bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error 
     arena_init(&p->arena, ARENA_BYTES_MAX);
     arena_init(&p->batch_arena, ARENA_BYTES_MAX);
     bool ok = prefix_connect(s->ctl, &p->client, ret_error) &&
-              prefix_cluster_read(p->client, &p->start, ret_error);
+              revert_cluster_read(p->client, &p->start, ret_error);
     if (ok && (ok = prefix_replay(s, plan, &replay, ret_error))) {
         ok = restore(p, replay, ret_error);
         replay_close(replay);

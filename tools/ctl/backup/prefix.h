@@ -11,6 +11,7 @@
 #define TOOLS_CTL_BACKUP_PREFIX_H
 
 #include "tools/ctl/backup/source.h"
+#include "tools/ctl/undo/revert.h"
 
 extern const struct flag restore_prefix_flag, restore_into_flag, restore_dry_run_flag,
     restore_overwrite_flag, restore_with_leased_flag;
@@ -21,7 +22,11 @@ bool prefix_into_apply(struct ctl_args *args, struct ctl_error *ret_error) MUST_
 /* Whether the flags select keys to restore into a running cluster. */
 bool prefix_is_requested(const struct ctl *ctl);
 
-/* If so, waits until the archive has everything that the cluster has now, and opens the
+/* Waits until the archive has this revision, and opens the catalog again. */
+bool prefix_await_revision(struct source *s, int64_t revision, struct ctl_error *ret_error)
+    MUST_USE;
+
+/* Waits until the archive has everything that the cluster has now, and opens the
  * catalog again. Does nothing for another cluster's archive, or with --timeline. */
 bool prefix_await_archive(struct source *s, struct ctl_error *ret_error) MUST_USE;
 
@@ -31,31 +36,12 @@ bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error 
 
 /* ---- shared with the Kubernetes undelete ---- */
 
-enum {
-    PREFIX_BATCH_KEYS = 100, /* a server accepts 128 operations per transaction */
-    PREFIX_BATCH_BYTES = 512 << 10,
-};
-
 /* Opens a client for that cluster, which the caller closes. */
 bool prefix_connect(struct ctl *ctl, struct client **ret_client, struct ctl_error *ret_error)
     MUST_USE;
 
-struct prefix_cluster {
-    uint64_t id;
-    int64_t revision;
-};
-
-bool prefix_cluster_read(struct client *client, struct prefix_cluster *ret_cluster,
-                         struct ctl_error *ret_error) MUST_USE;
-
 /* Like source_replay, but also checks whether the cluster was fenced at the recovery target. */
 bool prefix_replay(struct source *s, const struct plan *plan, struct replay **ret_replay,
                    struct ctl_error *ret_error) MUST_USE;
-
-/* Both return their first argument, which borrows the others. */
-Etcdserverpb__Compare *prefix_compare_init(Etcdserverpb__Compare *compare, struct slice key,
-                                           int64_t mod_revision);
-Etcdserverpb__RequestOp *prefix_put_init(Etcdserverpb__RequestOp *op, Etcdserverpb__PutRequest *put,
-                                         struct slice key, struct slice value);
 
 #endif

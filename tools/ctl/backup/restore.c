@@ -156,17 +156,7 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "restore needs either --prefix, to restore keys into a running cluster, or "
                         "else --data-dir or a member's machine, to create a new one");
-    if (undelete_is_requested(ctl))
-        return undelete_flags_check(ctl, ret_error);
-    struct slice key = ctl_flag_slice(&ctl->args, &target_before_delete_of_flag);
-    if (key.size > 0 && !slice_has_prefix(key, ctl_flag_slice(&ctl->args, &restore_prefix_flag)))
-        return ctl_fail(
-            ret_error, CTL_EXIT_BAD_ARGS,
-            "the key \"%s\" does not have the prefix \"%s\", so it would not be "
-            "restored; correct --prefix, or use --revision instead of --before-delete-of",
-            ctl_flag_text(&ctl->args, &target_before_delete_of_flag),
-            ctl_flag_text(&ctl->args, &restore_prefix_flag));
-    return true;
+    return !undelete_is_requested(ctl) || undelete_flags_check(ctl, ret_error);
 }
 
 /* With --prefix no member is created, so --name can only refer to a restore point. */
@@ -277,7 +267,7 @@ const struct ctl_command ctl_restore_command = {
     .summary = "Performs point-in-time recovery of a cluster or a key prefix",
     .details =
         "Restores to the end of the archive, or to the recovery target given by --time,\n"
-        "--revision, --mark or --before-delete-of.\n\n"
+        "--revision or --mark.\n\n"
         "To restore the cluster, run this on each member's machine, with the same target.\n"
         "Without a configuration there, pass --data-dir and holdfastd's --initial flags.\n"
         "    sudo holdfastctl restore --unit holdfast --keys - <recovery.key\n\n"

@@ -4,8 +4,6 @@
 #include <stdio.h>
 
 #include "base/number.h"
-#include "tools/ctl/backup/before_delete.h"
-#include "tools/ctl/backup/prefix.h"
 
 const struct flag target_time_flag =
     FLAG("time", FLAG_TEXT, "", "recovery target time: 2026-12-21T04:01:02Z or \"10m ago\"");
@@ -13,8 +11,6 @@ const struct flag target_revision_flag =
     FLAG("revision", FLAG_INT, "0", "recovery target revision");
 const struct flag target_mark_flag =
     FLAG("mark", FLAG_TEXT, "", "recover to this restore point (see `backup mark`)");
-const struct flag target_before_delete_of_flag =
-    FLAG("before-delete-of", FLAG_TEXT, "", "recover to just before this key was last deleted");
 
 /* ---- the recovery target ---- */
 
@@ -22,7 +18,6 @@ static int targets_count(const struct ctl *ctl)
 {
     const struct ctl_args *args = &ctl->args;
     return (ctl_flag_slice(args, &target_time_flag).size > 0) +
-           (ctl_flag_slice(args, &target_before_delete_of_flag).size > 0) +
            (ctl_flag_int(args, &target_revision_flag) != 0) +
            (ctl_flag_slice(args, &target_mark_flag).size > 0);
 }
@@ -68,14 +63,12 @@ static bool recovery_target_choose(struct source *s, struct recovery_target *ret
 {
     const struct ctl *ctl = s->ctl;
     const char *time = ctl_flag_text(&ctl->args, &target_time_flag);
-    struct slice key = ctl_flag_slice(&ctl->args, &target_before_delete_of_flag);
     int64_t revision = ctl_flag_int(&ctl->args, &target_revision_flag);
     const char *restore_point = ctl_flag_text(&ctl->args, &target_mark_flag);
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
     if (targets_count(ctl) > 1)
-        return ctl_fail(
-            ret_error, CTL_EXIT_BAD_ARGS,
-            "specify only one recovery target: --time, --revision, --mark or --before-delete-of");
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "specify only one recovery target: --time, --revision or --mark");
     if (revision < 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--revision must be greater than 0");
     if (revision > 0)
@@ -83,10 +76,7 @@ static bool recovery_target_choose(struct source *s, struct recovery_target *ret
             (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION, .revision = revision };
     if (restore_point[0] != '\0')
         return restore_point_find(s, restore_point, ret_target, ret_error);
-    if (time[0] != '\0')
-        return source_recovery_target(time, ret_target, ret_error);
-    return key.size == 0 || (prefix_await_archive(s, ret_error) &&
-                             before_delete(s, key, NULL, ret_target, ret_error));
+    return time[0] == '\0' || source_recovery_target(time, ret_target, ret_error);
 }
 
 /* ---- the plan ---- */

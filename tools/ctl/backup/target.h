@@ -4,17 +4,15 @@
 
 #include "tools/ctl/backup/source.h"
 
-extern const struct flag target_time_flag, target_revision_flag, target_mark_flag,
-    target_before_delete_of_flag;
+extern const struct flag target_time_flag, target_revision_flag, target_mark_flag;
 
-/* All four, for CTL_COMMAND_FLAGS. */
-#define TARGET_FLAGS \
-    &target_time_flag, &target_revision_flag, &target_mark_flag, &target_before_delete_of_flag
+/* All three, for CTL_COMMAND_FLAGS. */
+#define TARGET_FLAGS &target_time_flag, &target_revision_flag, &target_mark_flag
 
 typedef bool target_default_fn(struct source *s, struct recovery_target *ret_target,
                                struct ctl_error *ret_error);
 
-/* Builds and prints the plan for --time, --revision, --mark or --before-delete-of. Without them,
+/* Builds and prints the plan for --time, --revision or --mark. Without them,
  * `by_default` chooses the target; if that is NULL, the target is the end of the archive. */
 bool target_plan(struct source *s, target_default_fn *by_default, struct plan *ret_plan,
                  struct ctl_error *ret_error) MUST_USE;

@@ -6,10 +6,10 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "tools/client/methods.h"
-#include "tools/ctl/backup/before_delete.h"
 #include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"
+#include "tools/ctl/kubernetes/before_delete.h"
 #include "tools/ctl/kubernetes/fields.h"
 #include "tools/ctl/kubernetes/selection.h"
 
@@ -95,20 +95,12 @@ bool undelete_flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
 
 /* ---- the recovery target ---- */
 
-static enum deletion_state deletion_state_of(struct slice value)
-{
-    struct object object = object_read(value);
-    if (object.format != OBJECT_READABLE)
-        return DELETION_UNKNOWN;
-    return object.is_terminating ? DELETION_BEGUN : DELETION_NONE;
-}
-
 bool undelete_target(struct source *s, struct recovery_target *ret_target,
                      struct ctl_error *ret_error)
 {
     struct keys keys;
     return keys_make(s->ctl, &keys, ret_error) && prefix_await_archive(s, ret_error) &&
-           before_delete(s, slice_of_text(keys.subject), deletion_state_of, ret_target, ret_error);
+           before_delete(s, slice_of_text(keys.subject), ret_target, ret_error);
 }
 
 /* ---- the plan ---- */
@@ -270,34 +262,20 @@ static bool batch_put(struct undelete *u, struct candidate *const *batch, size_t
                       bool *ret_is_put, struct ctl_error *ret_error)
 {
     const struct candidate *namespace = u->selection.namespace;
-    Etcdserverpb__Compare compares[PREFIX_BATCH_KEYS + 1], *compare_list[PREFIX_BATCH_KEYS + 1];
-    Etcdserverpb__PutRequest puts[PREFIX_BATCH_KEYS];
-    Etcdserverpb__RequestOp ops[PREFIX_BATCH_KEYS], *op_list[PREFIX_BATCH_KEYS];
-    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    ProtobufCMessage *response;
-    struct client_error why;
-    for (size_t i = 0; i < count; i++) {
-        compare_list[i] = prefix_compare_init(&compares[i], batch[i]->key, 0);
-        op_list[i] = prefix_put_init(&ops[i], &puts[i], batch[i]->key, batch[i]->value);
-    }
-    compare_list[count] =
-        prefix_compare_init(&compares[count], namespace->key, namespace->live_revision);
-    request.compare = compare_list;
+    const struct revert_item guard = { .key = namespace->key,
+                                       .live_revision = namespace->live_revision };
     /* What the namespace itself owns is written after it, when it has a new revision. */
-    request.n_compare =
-        count + (namespace->live_revision != 0 || batch[0]->rank <= namespace->rank);
-    request.success = op_list;
-    request.n_success = count;
-    if (!client_call(u->selection.client, &client_kv_txn, &request.base, &response, &why)) {
-        ctl_error_of_call(&why, ret_error);
-        return false;
-    }
-    const Etcdserverpb__TxnResponse *txn = (Etcdserverpb__TxnResponse *)response;
-    *ret_is_put = txn->succeeded;
-    for (size_t i = 0; i < count && txn->succeeded && txn->header != NULL; i++)
-        batch[i]->put_revision = txn->header->revision;
-    protobuf_c_message_free_unpacked(response, NULL);
-    return true;
+    bool is_guarded = namespace->live_revision != 0 || batch[0]->rank <= namespace->rank;
+    struct revert_item items[REVERT_BATCH_KEYS];
+    for (size_t i = 0; i < count; i++)
+        items[i] = (struct revert_item){ .key = batch[i]->key,
+                                         .value = batch[i]->value,
+                                         .is_wanted = true };
+    bool ok = revert_write_together(u->selection.client, items, count, is_guarded ? &guard : NULL,
+                                    ret_is_put, ret_error);
+    for (size_t i = 0; i < count; i++)
+        batch[i]->put_revision = items[i].put_revision;
+    return ok;
 }
 
 /* Removes the candidates that are not to be restored from those that have not been written. */
@@ -343,10 +321,10 @@ static bool objects_put(struct undelete *u, struct ctl_error *ret_error)
         struct candidate **batch = u->selected + u->written;
         size_t count = 0, left = u->count - u->written;
         bool is_put, pauses = false;
-        for (size_t bytes = 0; count < left && count < PREFIX_BATCH_KEYS && !pauses; count++) {
+        for (size_t bytes = 0; count < left && count < REVERT_BATCH_KEYS && !pauses; count++) {
             const struct candidate *c = batch[count];
             bytes += 2 * c->key.size + c->value.size;
-            if (count > 0 && bytes > PREFIX_BATCH_BYTES)
+            if (count > 0 && bytes > REVERT_BATCH_BYTES)
                 break;
             needs_pause |= c->is_intermediate;
             pauses = needs_pause && count + 1 < left && batch[count + 1]->rank != c->rank;
@@ -434,10 +412,10 @@ static bool plan_run(struct undelete *u, struct ctl_error *ret_error)
 static bool cluster_check(const struct source *s, const struct plan *plan, struct client *client,
                           struct ctl_error *ret_error)
 {
-    struct prefix_cluster live;
+    struct revert_cluster live;
     uint64_t archived = s->catalog.timeline.id.cluster_id;
     char problem[128];
-    if (!prefix_cluster_read(client, &live, ret_error))
+    if (!revert_cluster_read(client, &live, ret_error))
         return false;
     if (live.id == archived)
         return true;

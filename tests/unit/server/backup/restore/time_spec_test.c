@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <time.h>
 
 static const uint64_t NOW_MS = 1797998400000; /* 2026-12-23T04:00:00Z */
 
@@ -37,6 +38,16 @@ Test(time_spec, a_time_without_a_zone_is_local)
     setenv("TZ", "UTC-2", 1);
     cr_assert(time_spec_parse("2026-12-23 06:00:00.000", NOW_MS, &wall_ms));
     cr_assert_eq(wall_ms, NOW_MS);
+}
+
+Test(time_spec, a_time_without_a_date_is_today_in_its_zone)
+{
+    uint64_t wall_ms = 0;
+    setenv("TZ", "UTC-2", 1);
+    tzset();
+    cr_assert(time_spec_parse_start("06:00", NOW_MS, &wall_ms) && wall_ms == NOW_MS);
+    cr_assert(time_spec_parse("03:59Z", NOW_MS, &wall_ms) && wall_ms == NOW_MS - 1);
+    cr_assert(time_spec_parse_start("23:00-05:00", NOW_MS, &wall_ms) && wall_ms == NOW_MS);
 }
 
 Test(time_spec, rejects_invalid_times)

@@ -1,6 +1,8 @@
-#include "tools/ctl/backup/before_delete.h"
+#include "tools/ctl/kubernetes/before_delete.h"
 
 #include <inttypes.h>
+
+#include "tools/ctl/kubernetes/object.h"
 
 enum {
     VALUE_BYTES_MAX = 256 << 20, /* as in prefix.c */
@@ -9,9 +11,10 @@ enum {
     EARLIER_BASES_MAX = 2,
 };
 
+enum deletion_state { DELETION_NONE, DELETION_BEGUN, DELETION_UNKNOWN };
+
 struct search {
     struct slice key;
-    deletion_state_fn *state_of;
     enum deletion_state state; /* of the key, before the change being visited */
     int64_t create_revision;   /* likewise */
     bool is_uncertain;         /* the deletion may have begun at another revision */
@@ -22,26 +25,25 @@ struct search {
     int64_t deleted_create_revision; /* of the key that it deleted */
     int64_t earlier_revision;        /* of the deletion before that one; 0: none found */
     uint64_t earlier_wall_ms;
-    uint64_t index;         /* of its entry; 0 if that entry also created earlier revisions */
-    uint64_t entry_index;   /* the entry being visited */
-    int64_t entry_revision; /* its first revision */
 };
+
+static enum deletion_state deletion_state_of(struct slice value)
+{
+    struct object object = object_read(value);
+    if (object.format != OBJECT_READABLE)
+        return DELETION_UNKNOWN;
+    return object.is_terminating ? DELETION_BEGUN : DELETION_NONE;
+}
 
 static bool on_change(void *owner, const struct kv_record *change, const struct entry_header *entry)
 {
     struct search *search = owner;
-    if (entry->pos.index != search->entry_index) {
-        search->entry_index = entry->pos.index;
-        search->entry_revision = change->mod.main;
-    }
     if (!slice_equal(change->key, search->key))
         return true;
     enum deletion_state before = search->state;
     if (!change->tombstone)
         search->create_revision = change->create_revision;
-    search->state = change->tombstone  ? DELETION_BEGUN
-                    : search->state_of ? search->state_of(change->value)
-                                       : DELETION_NONE;
+    search->state = change->tombstone ? DELETION_BEGUN : deletion_state_of(change->value);
     if (search->state == DELETION_BEGUN && before != DELETION_BEGUN) {
         search->is_uncertain = before == DELETION_UNKNOWN;
         search->deleted_create_revision = search->create_revision;
@@ -49,7 +51,6 @@ static bool on_change(void *owner, const struct kv_record *change, const struct 
         search->earlier_wall_ms = search->wall_ms;
         search->revision = change->mod.main;
         search->wall_ms = entry->wall_ms;
-        search->index = change->mod.main == search->entry_revision ? entry->pos.index : 0;
     }
     return true;
 }
@@ -64,7 +65,7 @@ static bool state_read(struct search *search, struct replay *replay, struct ctl_
     bool ok = view != NULL && kv_view_get(view, search->key, replay_state(replay)->revision, true,
                                           &arena, &record, &found) == KV_OK;
     if (ok && found) {
-        search->state = search->state_of(record.value);
+        search->state = deletion_state_of(record.value);
         search->create_revision = record.create_revision;
     }
     kv_view_close(view);
@@ -72,7 +73,7 @@ static bool state_read(struct search *search, struct replay *replay, struct ctl_
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
 }
 
-/* With state_of, the replay pauses at the base backup, where the deletion may already have begun.
+/* The replay pauses at the base backup, where the deletion may already have begun.
  */
 static bool base_search(struct source *s, struct search *search, const struct plan *plan,
                         struct ctl_error *ret_error)
@@ -82,12 +83,10 @@ static bool base_search(struct source *s, struct search *search, const struct pl
                                 .base = plan->base };
     struct replay *replay = NULL;
     search->state = DELETION_NONE;
-    bool ok = search->state_of == NULL
-                  ? source_replay(s, plan, on_change, search, &replay, ret_error)
-                  : source_replay(s, &start, NULL, NULL, &replay, ret_error) &&
-                        state_read(search, replay, ret_error) &&
-                        source_replay_continue(s, replay, &plan->recovery_target, on_change, search,
-                                               ret_error);
+    bool ok =
+        source_replay(s, &start, NULL, NULL, &replay, ret_error) &&
+        state_read(search, replay, ret_error) &&
+        source_replay_continue(s, replay, &plan->recovery_target, on_change, search, ret_error);
     replay_close(replay);
     return ok;
 }
@@ -137,7 +136,7 @@ static void earlier_search(struct source *s, struct search *search)
         const struct plan plan = { .recovery_target = { .kind = RECOVERY_TARGET_ENTRY,
                                                         .index = bases[i].pos.index },
                                    .base = &bases[i - 1] };
-        struct search earlier = { .key = search->key, .state_of = search->state_of };
+        struct search earlier = { .key = search->key };
         struct ctl_error error;
         if (!base_search(s, &earlier, &plan, &error))
             fprintf(s->ctl->errors, "Warning: cannot check for an earlier deletion: %s\n",
@@ -159,10 +158,10 @@ static bool not_found_fail(const struct source *s, struct slice key, struct ctl_
                     (int)parent_size, (const char *)key.data);
 }
 
-bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_of,
-                   struct recovery_target *ret_target, struct ctl_error *ret_error)
+bool before_delete(struct source *s, struct slice key, struct recovery_target *ret_target,
+                   struct ctl_error *ret_error)
 {
-    struct search search = { .key = key, .state_of = state_of };
+    struct search search = { .key = key };
     bool has_timeline = true;
     struct recovery_target until = { .kind = RECOVERY_TARGET_LATEST };
     if (!plan_check_timeline(&s->catalog, &until, &s->error))
@@ -190,15 +189,14 @@ bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_
     char time[TIME_SPEC_TEXT_BYTES];
     fprintf(s->ctl->out, "Deleted   at revision %" PRId64 ", %s\n", search.revision,
             time_spec_format(search.wall_ms, time));
-    if (state_of != NULL)
-        earlier_search(s, &search);
-    if (search.earlier_revision > 0 && state_of != NULL)
+    earlier_search(s, &search);
+    if (search.earlier_revision > 0)
         fprintf(s->ctl->errors,
                 "Warning: it was also deleted earlier, at %s; to undo that deletion instead, pass "
                 "--revision %" PRId64 "\n",
                 time_spec_format(search.earlier_wall_ms, time), search.earlier_revision - 1);
     /* The objects of an earlier deletion would take the names of those that the operator wants. */
-    if (search.has_gap && state_of != NULL)
+    if (search.has_gap)
         return ctl_fail(
             ret_error, CTL_EXIT_ERROR,
             "a gap in the archive may hide a later deletion: choose a recovery target "
@@ -206,9 +204,5 @@ bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_
             search.revision - 1);
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION,
                                             .revision = search.revision - 1 };
-    if (search.index > 0) { /* includes users, roles and leases since the previous revision */
-        ret_target->kind = RECOVERY_TARGET_RESTORE_POINT;
-        ret_target->index = search.index - 1;
-    }
     return true;
 }
