@@ -3,7 +3,7 @@
 import pathlib
 import shutil
 
-from harness.backup import add_base_backup, restore_member, wait_archived
+from harness.backup import add_base_backup, wait_archived
 from harness.cluster import Cluster, ctl, holdfastctl, status, wait_until
 from harness.http1 import post
 from harness.standby import accepts_writes, gate, has_value, mirror_of, standbys_of
