@@ -76,7 +76,7 @@ def test_recover_plan_does_not_mix_two_histories(tmp_path):
                 node.stop()
         plan = ["recover", "plan", node.data_dir, "--repository"]
         assert "has nothing that it lacks" in ctl(*plan, f"file://{tmp_path}/second")
-        assert "another history" in ctl(*plan, f"file://{tmp_path}/first", check=False)
+        assert "does not continue this member's log" in ctl(*plan, f"file://{tmp_path}/first", check=False)
 
 
 def test_recover_plan_does_not_compare_terms_across_epochs():
