@@ -200,47 +200,66 @@ static void arguments(void)
     IS(INVALID, holdfast_leader(h, NULL, NULL));
 }
 
-/* Calls everything, and ignores the errors. */
-static void exercise(int wait_ms)
+/* These ignore errors. */
+static void try_open(void)
+{
+    reopen("secret", PATIENT_MS);
+}
+
+static void try_watch(void)
+{
+    struct holdfast_watch *w;
+    holdfast_watch_open(h, (struct holdfast_range){ { "app/m", 5 }, .revision = 1 }, &w);
+    holdfast_watch_next(w, 50, fresh());
+    holdfast_watch_close(w);
+}
+
+static void try_lock(void)
 {
     struct holdfast_lock *lock;
-    struct holdfast_watch *w;
-    holdfast_watch_open(h, (struct holdfast_range){ { "app/t", 5 }, .revision = 1 }, &w);
-    put_if((struct holdfast_compare){ .key = { "app/none", 8 } });
-    holdfast_watch_next(w, wait_ms, fresh());
-    holdfast_watch_close(w);
     holdfast_lock_acquire(h, &(struct holdfast_lock_options){ .name = "app/lock" }, 0, &lock);
     holdfast_leader(h, "app/lock", fresh());
     holdfast_lock_release(lock);
 }
 
-/* Fails each allocation in turn. */
-static void memory(void)
+/* Checks that the status tells the truth. */
+static void try_put(void)
 {
-    long n = 0;
-    for (bool has_failed = true; has_failed; n++) {
-        char key[32];
-        snprintf(key, sizeof key, "app/m%ld", n);
-        allocations_left = n;
-        bool is_open = reopen("secret", PATIENT_MS) == HOLDFAST_OK;
-        enum holdfast_status status = put(key, "", 0);
-        exercise(5);
-        has_failed = allocations_left < 0;
-        allocations_left = -1;
-        if (!is_open)
-            continue;
+    char key[32];
+    snprintf(key, sizeof key, "app/m%ld", allocations_left);
+    enum holdfast_status status = put(key, "", 0);
+    if (allocations_left < 0) {
         IS(OK, get(key));
         CHECK(status == HOLDFAST_IN_DOUBT || r->kv_count == (status == HOLDFAST_OK));
-        IS(OK, holdfast_delete(h, holdfast_prefix("app/lock"), NULL));
     }
-    CHECK(n > 100);
+}
+
+static void fail_each_allocation(void (*run)(void))
+{
+    long n = 0;
+    do {
+        allocations_left = n++;
+        run();
+    } while (allocations_left < 0);
+    allocations_left = -1;
+    CHECK(n > 10);
+}
+
+static void memory(void)
+{
+    fail_each_allocation(try_open);
+    IS(OK, put("app/m", "", 0));
+    fail_each_allocation(try_put);
+    fail_each_allocation(try_lock);
+    fail_each_allocation(try_watch);
 }
 
 static void hostile(void)
 {
     IS(OK, reopen(NULL, PATIENT_MS));
     IS(IN_DOUBT, put_if((struct holdfast_compare){ .key = { "k", 1 } }));
-    exercise(100);
+    try_watch();
+    try_lock();
 }
 
 /* The first endpoint has no leader. */
