@@ -25,6 +25,7 @@ nav:
       - Getting started: docs/getting-started.md
       - 快速入门: docs/getting-started.zh.md
       - API: docs/api.md
+      - Recipes: examples/recipes/README.md
       - Example application: examples/forum/README.md
       - 论坛示例: examples/forum/README.zh.md
   - How-to guides:
