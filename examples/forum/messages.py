@@ -17,11 +17,9 @@ def serve(service):
 
     @service.route("GET", "talks")
     def talks(request):
-        found = store.range(f"forum/mail/{request.signed_in()}/talks/",
-                            f"forum/mail/{request.signed_in()}/talks0")
-        people = [{"name": kv.key.decode().rsplit("/", 1)[1], **json.loads(kv.value)}
-                  for kv in found.kvs]
-        return {"revision": found.header.revision,
+        found, revision = store.snapshot(f"forum/mail/{request.signed_in()}/talks/")
+        people = [{"name": name, **talk} for name, talk in found]
+        return {"revision": revision,
                 "talks": sorted(people, key=lambda talk: -talk["at"])}
 
     @service.route("GET", "talk")
@@ -32,7 +30,7 @@ def serve(service):
         head, revision = store.get(key)
         if head and head["unread"]:
             # If a new message arrives concurrently, the comparison fails and it stays unread.
-            store.commit([store.changed(key) == revision],
+            store.commit([store.unchanged(key, revision)],
                          [store.put(key, json.dumps({**head, "unread": 0}))])
         return messages
 
@@ -57,7 +55,7 @@ def serve(service):
         while True:
             head, revision = store.get(theirs)
             unread = (head["unread"] if head else 0) + 1
-            if store.commit([store.changed(theirs) == revision],
+            if store.commit([store.unchanged(theirs, revision)],
                             [store.put(copy, message),
                              store.put(f"forum/mail/{other}/with/{name}/{unique}", message),
                              store.put(ours, json.dumps({"text": text, "at": at, "unread": 0})),

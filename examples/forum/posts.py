@@ -35,21 +35,24 @@ def recent_key(board, topic, at):
 def serve(service):
     store = service.store
     for board, names in BOARDS.items():
-        store.commit([store.created(f"forum/boards/{board}") == 0],
+        store.commit([store.absent(f"forum/boards/{board}")],
                      [store.put(f"forum/boards/{board}", json.dumps(names))])
 
     def topics_of(board, after=""):
         """Returns a page of topics, most recent reply first. Each index entry costs one extra read."""
-        found = store.list(f"forum/in/{board}/recent/", PAGE, after)
-        return [{"board": board, "id": topic, "place": place, **about} for place, topic in found
-                if (about := store.get(f"forum/in/{board}/topics/{topic}")[0])]
+        prefix, topics = f"forum/in/{board}/recent/", []
+        while len(topics) < PAGE and (found := store.list(prefix, PAGE - len(topics), after)):
+            for after, topic in found:
+                about, _ = store.get(f"forum/in/{board}/topics/{topic}")
+                # An undo can bring back an entry that a reply has superseded.
+                if about and prefix + after == recent_key(board, topic, about["last_at"]):
+                    topics.append({"board": board, "id": topic, "place": after, **about})
+        return topics
 
     @service.route("GET", "boards")
     def boards(request):
         """Lists the boards. Holdfast counts the keys in a range without reading them."""
-        return [{"id": board, **names,
-                 "topics": store.range(f"forum/in/{board}/topics/", f"forum/in/{board}/topics0",
-                                       limit=1, keys_only=True).count}
+        return [{"id": board, **names, "topics": store.count(f"forum/in/{board}/topics/")}
                 for board, names in store.list("forum/boards/")]
 
     @service.route("GET", "recent")
@@ -67,12 +70,10 @@ def serve(service):
         about, _ = store.get(f"forum/in/{board}/topics/{topic}")
         if not about:
             raise Refused("not found", 404)
-        prefix = f"forum/in/{board}/replies/{topic}/"
-        found = store.range(prefix, prefix[:-1] + "0", limit=500)
+        found, revision = store.snapshot(f"forum/in/{board}/replies/{topic}/", limit=500)
         # The page watches for replies after this revision, so it misses none.
-        return {**about, "board": board, "id": topic, "revision": found.header.revision,
-                "answers": [{"id": kv.key.decode()[len(prefix):], **json.loads(kv.value)}
-                            for kv in found.kvs]}
+        return {**about, "board": board, "id": topic, "revision": revision,
+                "answers": [{"id": suffix, **reply} for suffix, reply in found]}
 
     @service.route("GET", "live")
     def live(request):
@@ -98,7 +99,7 @@ def serve(service):
                  "author": author, "at": at, "replies": 0, "last_at": at, "last_by": author}
         key = f"forum/in/{board}/topics/{topic}"
         # If the response is lost, the retry finds that the topic exists and changes nothing.
-        store.commit([store.created(key) == 0],
+        store.commit([store.absent(key)],
                      [store.put(key, json.dumps(about)),
                       store.put(recent_key(board, topic, at), json.dumps(topic))])
         return {"id": topic}
@@ -119,7 +120,7 @@ def serve(service):
             changed = {**about, "replies": about["replies"] + 1, "last_at": at, "last_by": author}
             if store.commit(
                     # Fails if another reply was added since the read; the loop then retries.
-                    [store.changed(topic_key) == revision],
+                    [store.unchanged(topic_key, revision)],
                     [store.put(key, json.dumps({"author": author, "text": text, "at": at})),
                      store.put(topic_key, json.dumps(changed)),
                      store.delete(recent_key(board, topic, about["last_at"])),

@@ -55,7 +55,7 @@ class Service:
             try:
                 if not lease or not self.store.renew(lease):
                     lease = self.store.lease(LEASE_SECONDS)
-                    self.store.call(self.store.client.put, key, json.dumps(port), lease)
+                    self.store.commit([], [self.store.put(key, json.dumps(port), lease)])
             except Exception as error:  # retried in the next iteration
                 print(f"{self.name}: registration failed: {error}", flush=True)
             time.sleep(LEASE_SECONDS / 3)
@@ -174,11 +174,9 @@ class Registry:
 
     def __init__(self, store):
         self.store = store
-        self.ports = {}
-        found = store.range(REGISTRY_PREFIX, REGISTRY_PREFIX[:-1] + "0")
-        for kv in found.kvs:
-            self.ports[kv.key.decode()[len(REGISTRY_PREFIX):]] = json.loads(kv.value)
-        threading.Thread(target=self._watch, args=(found.header.revision,), daemon=True).start()
+        found, revision = store.snapshot(REGISTRY_PREFIX)
+        self.ports = dict(found)
+        threading.Thread(target=self._watch, args=(revision,), daemon=True).start()
 
     def _watch(self, revision):
         for change in self.store.watch(REGISTRY_PREFIX, revision):

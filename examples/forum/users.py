@@ -27,7 +27,7 @@ def serve(service):
         """Creates a session. It is a key with a lease, so no cleanup job is needed."""
         token = secrets.token_urlsafe(24)
         lease = store.lease(SESSION_SECONDS)
-        store.commit([store.created(f"forum/sessions/{token}") == 0],
+        store.commit([store.absent(f"forum/sessions/{token}")],
                      [store.put(f"forum/sessions/{token}", json.dumps([name, lease]), lease),
                       store.put(f"forum/online/{name}", "true", lease)])
         return {"name": name, "token": token}
@@ -41,7 +41,7 @@ def serve(service):
         user = {"salt": salt, "hash": password_hash(password, salt), "joined": int(time.time())}
         # If two users claim the same name concurrently, the comparison lets only one succeed.
         key = f"forum/users/{name}"
-        if not store.commit([store.created(key) == 0], [store.put(key, json.dumps(user))]):
+        if not store.commit([store.absent(key)], [store.put(key, json.dumps(user))]):
             if store.get(key)[0] != user:  # if equal, our first attempt succeeded but its response was lost
                 raise Refused("this name is taken", 409)
         return session(name)
@@ -67,7 +67,7 @@ def serve(service):
     def leave(request):
         name, lease = store.get(f"forum/sessions/{request.text('token', 64)}")[0] or ("", 0)
         if name:
-            store.call(store.client.revoke_lease, lease)  # deletes both keys
+            store.revoke(lease)  # deletes both keys
         return {}
 
     @service.route("GET", "online")

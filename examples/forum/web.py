@@ -66,8 +66,7 @@ def serve(service):
     def forward(request):
         """Proxies the request to an instance of the service named in the path. Events are streamed."""
         method = request.handler.command
-        if request.parts[1] not in ("posts", "messages") and request.parts[1:] != ["users",
-                                                                                   "online"]:
+        if request.parts[1] not in ("posts", "messages", "drill") and request.parts[1:] != ["users", "online"]:
             raise Refused("not found", 404)
         path = request.handler.path.split("/", 3)[3]
         body = json.dumps(request.body) if method == "POST" else None

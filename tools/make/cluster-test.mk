@@ -1,6 +1,6 @@
 ##@ Long tests of real clusters
 
-.PHONY: e2e-tools crash-loop disaster netns small test-upgrade test-kubernetes test-browser test-forum
+.PHONY: e2e-tools crash-loop disaster netns small test-upgrade test-kubernetes test-browser
 
 e2e-tools: deps
 	+@$(BUILD) e2e-bin
@@ -30,15 +30,10 @@ test-kubernetes: image ## the Helm chart and kubeadm, with the pods run from the
 	@PYTHONPATH=tests python3 -B -c 'from harness import s3; s3.build()'
 	@HOLDFAST_BUILD=$(B) tests/kubernetes/run tests/kubernetes/$(T)
 
-test-browser: ## the console in headless Chromium
+test-browser: ## the console and the example forum in headless Chromium: T=FILE
 	@tools/make/deps build test browser
 	+@$(BUILD) binaries
-	@$(PYTEST) tests/browser
-
-test-forum: ## the example application in headless Chromium
-	@tools/make/deps build test browser
-	+@$(BUILD) binaries
-	@$(PYTHON) examples/forum/test_forum.py
+	@$(PYTEST) tests/browser/$(T)
 
 # ---- jepsen/README.md ----
 
@@ -75,7 +70,7 @@ jepsen-mutants: deps ## check that these tests catch deliberate defects; half an
 ##@ Conformance (docs/internals/testing.md); most of it needs Go 1.26
 
 SUITES := common cli clients gateway metrics operation compatibility fuzz patroni vitess kubernetes \
-	programs deployers age s3 tls h2spec
+	recipes programs deployers age s3 tls h2spec
 .PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
 peers: deps ## build etcd 3.7 and etcdctl into build/peers
@@ -97,6 +92,10 @@ conformance-cli: peers
 
 conformance-clients:
 	@tests/interop/clients/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
+
+conformance-recipes:
+	@tools/make/deps venv
+	@$(PYTEST) tests/interop/recipes
 
 conformance-gateway: peers
 	@tests/interop/gateway/run $(B)/holdfastd

@@ -17,5 +17,7 @@ certs: all ## create certificates for trying TLS locally, in build/certs
 	@$(B)/holdfastctl certs $(B)/certs server=127.0.0.1,::1 root
 
 forum: PORT := 8080
-forum: all ## run an example application on three members, at http://127.0.0.1:8080/
-	@examples/forum/run --port $(PORT)
+forum: ## run an example application on three members, at http://127.0.0.1:8080/
+	@tools/make/deps build forum
+	+@$(BUILD) binaries
+	@HOLDFAST_BUILD=$(B) examples/forum/run --port $(PORT)

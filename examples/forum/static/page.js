@@ -6,6 +6,7 @@ const $ = (id) => document.getElementById(id);
 let language = localStorage.language || (navigator.language.startsWith("zh") ? "zh" : "en");
 let me = "";
 let streams = []; // live streams of the current page
+let refreshList = null; // reloads the topics, if the current page lists any
 
 const t = (word, ...values) =>
   (words[language][word] || word).replace(/\{(\d)\}/g, (_, i) => values[i]);
@@ -110,8 +111,7 @@ const topicRow = (boards) => (topic) => make("div", { class: "row" },
       ...(topic.replies ? [" · ", t("last by", topic.last_by)] : []))),
   make("span", { class: "replies", title: t("replies", topic.replies) }, String(topic.replies)));
 
-async function listPage(boards, board) {
-  const path = board ? `/api/posts/board/${board}` : "/api/posts/recent";
+async function topicList(boards, board, path) {
   const topics = await api(path);
   const rows = topics.map(topicRow(boards));
   const more = board && topics.length === 50 && make("button", {
@@ -122,11 +122,17 @@ async function listPage(boards, board) {
       if (next.length < 50) more.remove();
     },
   }, t("older"));
+  return [...(rows.length ? rows : [make("p", { class: "empty" }, t("nothing here"))]), more].filter(Boolean);
+}
+
+async function listPage(boards, board) {
+  const path = board ? `/api/posts/board/${board}` : "/api/posts/recent";
+  const list = make("div", { class: "list" }, ...await topicList(boards, board, path));
+  refreshList = async () => list.replaceChildren(...await topicList(boards, board, path));
   const write = board && toWrite(make("section", {}, make("h2", {}, t("new topic")),
     form("publish", [["title", "text"], ["text", "area"]],
       async (fields) => go(`/${board}/${(await api(path, fields)).id}`))));
-  return [...(rows.length ? rows : [make("p", { class: "empty" }, t("nothing here"))]),
-    more, write].filter(Boolean);
+  return [list, write].filter(Boolean);
 }
 
 async function topicPage(board, id) {
@@ -173,6 +179,38 @@ function enterPage(isNew) {
       t(isNew ? "have account" : "need account")))];
 }
 
+/* ---- the recovery drill ---- */
+
+const incidentCard = ({ id, keys, prefix, command }) => make("div", { class: "incident" },
+  make("strong", {}, t("incident", id, keys, prefix)), t("undo"), make("code", {}, command),
+  make("button", { onclick: () => navigator.clipboard.writeText(command) }, t("copy")));
+
+const jobCard = () => make("div", {}, t("drill"), make("button", {
+  onclick: ({ target }) => {
+    target.replaceWith(make("strong", {}, t("job started")));
+    api("/api/drill/job", {}).catch((error) => notice(t(error.message)));
+  },
+}, t("run job")));
+
+/* Polls for incidents, and reloads the topics as the board empties and fills. Forms keep their input. */
+async function followDrill() {
+  let shownCards, shownKeys;
+  for (;;) {
+    try {
+      const { incidents, keys } = await api("/api/drill/status");
+      const cards = JSON.stringify([language, incidents]);
+      if (cards !== shownCards) $("drill").replaceChildren(...(incidents.length ? incidents.map(incidentCard) : [jobCard()]));
+      shownCards = cards;
+      $("drill").hidden = false;
+      if (keys !== shownKeys) await refreshList?.();
+      shownKeys = keys;
+    } catch {
+      $("drill").hidden = true; // the drill service is optional
+    }
+    await new Promise((resolve) => setTimeout(resolve, 1000));
+  }
+}
+
 /* ---- layout and navigation ---- */
 
 function account(unread) {
@@ -186,6 +224,7 @@ function account(unread) {
 async function draw() {
   streams.forEach((stream) => stream.close());
   streams = [];
+  refreshList = null;
   notice("");
   document.documentElement.lang = language;
   document.querySelectorAll("[data-word]").forEach((element) => { element.textContent = t(element.dataset.word); });
@@ -228,4 +267,4 @@ $("language").addEventListener("click", () => {
   language = localStorage.language = language === "en" ? "zh" : "en";
   draw();
 });
-draw();
+draw().then(followDrill);

@@ -1,36 +1,28 @@
-"""Tests the forum in a real browser while members are killed and a board is deleted.
+"""The example forum in a browser, while members are killed and a faulty job deletes a board."""
 
-Run it with `make test-forum`. Requires Debian's chromium, chromium-driver and python3-selenium.
-"""
 import os
 import re
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
-from selenium import webdriver
-from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 from selenium.webdriver.support.ui import WebDriverWait
 
-HERE = Path(__file__).resolve().parent
-BUILD = HERE.parent.parent / "build"
-ARCHIVE = f"--repository=file://{BUILD}/forum/archive"
-TIMEOUT_SECONDS = 60
+from harness.cluster import WAIT_S, holdfastctl, wait_until
+from page import Page
+
+RUN = Path(__file__).resolve().parents[2] / "examples/forum/run"
+BOARD = "forum/in/tech/"
 
 
-class User:
+class User(Page):
     """A forum user with a browser."""
 
     def __init__(self, url, language="en"):
-        options = webdriver.ChromeOptions()
-        options.add_argument("--headless=new")
-        if os.getuid() == 0:
-            options.add_argument("--no-sandbox")  # Chromium's sandbox does not work as root
-        self.browser = webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver"))
+        super().__init__()
         self.url = url
         self.browser.get(url)
         self.browser.execute_script("localStorage.language = arguments[0]", language)
@@ -45,7 +37,7 @@ class User:
         self.wait(lambda browser: text in browser.find_element(By.ID, "page").text)
 
     def wait(self, condition):
-        waiting = WebDriverWait(self.browser, TIMEOUT_SECONDS, 0.1, [Exception])
+        waiting = WebDriverWait(self.browser, WAIT_S, 0.1, [Exception])
         return waiting.until(condition)
 
     def send(self, **fields):
@@ -83,11 +75,12 @@ class Forum:
     """The `run` script and its output."""
 
     def __init__(self):
-        self.process = subprocess.Popen([sys.executable, HERE / "run", "--port", "0"], text=True,
+        self.process = subprocess.Popen([sys.executable, RUN, "--port", "0"], text=True,
                                         stdout=subprocess.PIPE)
         self.members = {}
         self.endpoints = ""
         self.url = self.read_until(r"web listening on (\S+)")
+        wait_until(lambda: len(self.contents("forum/services/")) == 8, "the services did not register")
 
     def read_until(self, pattern):
         for line in self.process.stdout:
@@ -102,24 +95,9 @@ class Forum:
     def kill(self, member):
         os.kill(self.members.pop(member), signal.SIGKILL)
 
-    def start_ctl(self, *arguments):
-        return subprocess.Popen([BUILD / "holdfastctl", *arguments], text=True, stdout=subprocess.PIPE,
-                                env={**os.environ, "HOLDFASTCTL_ENDPOINTS": self.endpoints})
-
-    def ctl(self, *arguments):
-        process = self.start_ctl(*arguments)
-        printed, _ = process.communicate()
-        assert process.returncode == 0
-        return printed
-
-    def find_deletion(self, prefix):
-        """Returns the revision that deleted these keys. It reaches the archive in about a second."""
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while time.monotonic() < deadline:
-            printed = self.start_ctl("blame", prefix, ARCHIVE).communicate()[0]
-            if found := re.search(r"^(\d+) .*  delete ", printed, re.M):
-                return int(found[1])
-        raise AssertionError("the deletion did not appear in the archive")
+    def contents(self, prefix):
+        lines = holdfastctl(self.endpoints, "get", prefix, "--prefix").stdout.splitlines()
+        return dict(zip(lines[::2], lines[1::2]))
 
 
 @pytest.fixture
@@ -171,45 +149,51 @@ def test_users_post_while_members_fail(forum, people):
 
 def test_new_instance_is_discovered(forum):
     """The other instances discover a new one automatically."""
-    prefix = "forum/services/posts/"
-
-    def known():
-        return [line for line in forum.ctl("get", prefix, "--prefix", "--keys-only").splitlines() if line]
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    with subprocess.Popen([sys.executable, HERE / "run", "--add", "posts"]) as added:
+    with subprocess.Popen([sys.executable, RUN, "--add", "posts"]) as added:
         try:
-            while len(known()) < 3 and time.monotonic() < deadline:
-                time.sleep(0.1)
-            assert len(known()) == 3
+            wait_until(lambda: len(forum.contents("forum/services/posts/")) == 3)
         finally:
             added.terminate()
 
 
-def test_deleted_board_is_restored(forum, people):
-    """Follows the procedure in README.md while a user keeps posting."""
+def test_missing_client_is_reported_before_anything_starts():
+    done = subprocess.run([sys.executable, "-S", RUN], capture_output=True, text=True, timeout=WAIT_S)
+    assert (done.returncode, done.stdout) == (1, "") and "pip install etcd3gw" in done.stderr
+
+
+def test_faulty_job_is_undone(forum, people, tmp_path):
+    """Follows the forum's README, and leaves screenshots in `tmp_path`."""
     mara, lilei = people
     mara.create_topic("tech", "Which tea?", "Green or black?")
     mara.write("Green, then.")
     lilei.create_topic("books", "红楼梦", "第一回")
+    before = forum.contents(BOARD)
 
-    forum.ctl("del", "forum/in/tech/", "--prefix")
     mara.open("/tech")
+    mara.sees("How do you back up PostgreSQL?")
+    mara.click("#drill button", "Run the faulty job")
     mara.sees("Nothing here yet.")
     mara.create_topic("tech", "Where is my topic?", "It was here a minute ago.")
-
-    revision = forum.find_deletion("forum/in/tech/topics/")
-    restoring = forum.start_ctl("restore", ARCHIVE, f"--revision={revision - 1}",
-                                "--prefix=forum/in/tech/", f"--into={forum.endpoints}")
+    mara.write("The others are gone too.")
     lilei.write("第二回")
-    assert "Restored  3 of 3 keys" in restoring.communicate()[0]  # topic, reply, index entry
-    lilei.write("第三回")
+    wait_until(lambda: not forum.contents(BOARD).keys() & before.keys())
+    later, books = forum.contents(BOARD), forum.contents("forum/in/books/")
 
     mara.open("/tech")
+    mara.find(".incident")
+    lilei.find(".incident")
+    assert re.match(rf"Incident 1: \d+ keys under {BOARD} ", mara.text(".incident"))
+    assert lilei.text(".incident").startswith("事故 1")
+    mara.browser.save_screenshot(str(tmp_path / "incident.png"))
+
+    subprocess.run(mara.text(".incident code") + " --yes", shell=True, check=True, cwd=tmp_path, timeout=WAIT_S)
+    assert forum.contents(BOARD) == before | later
+    assert forum.contents("forum/in/books/") == books
+
+    mara.shows("#drill button", "Run the faulty job")  # without reloading the page
+    mara.wait_for("document.querySelectorAll('.row').length === 32")
     mara.sees("Where is my topic?")
-    mara.find("main").find_element(By.LINK_TEXT, "Which tea?").click()
+    mara.browser.save_screenshot(str(tmp_path / "undone.png"))
+    mara.wait(lambda browser: browser.find_element(By.LINK_TEXT, "Which tea?").click() or True)
     mara.sees("Green, then.")
     mara.write("Here it is again.")
-
-
-if __name__ == "__main__":
-    sys.exit(pytest.main(["-q", "-p", "no:cacheprovider", __file__]))
