@@ -54,6 +54,7 @@ nav:
       - Recover from a full quota: docs/how-to/free-space.md
       - Recover from quorum loss: docs/how-to/recover-from-quorum-loss.md
       - Backups: docs/backup.md
+      - Incident detection: docs/incidents.md
       - Test and prune the backup: docs/how-to/verify-backups.md
       - Automatic restore: docs/automatic-restore.md
       - Restore deleted keys: docs/how-to/restore-deleted-keys.md

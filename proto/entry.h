@@ -10,7 +10,7 @@
  *       20    8  request ID, which identifies the waiting request; 0: none. It is a large random
  *                number, so a varint would be longer
  *       28    -  canonical varints (base/varint.h): payload_bytes; index; term; the leader's wall
- *                clock in Unix ms, for point-in-time recovery, never read by apply; the auth
+ *                clock in Unix ms, for point-in-time recovery, no input to the state; the auth
  *                revision at which the request was authorized; the password epoch, if nonzero
  *        -    -  user name (at most ENTRY_USER_BYTES_MAX bytes), then the payload
  *

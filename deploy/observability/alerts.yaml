@@ -306,12 +306,12 @@ groups:
           summary: "the leader cannot check whether a standby has been promoted"
           runbook: docs/runbook.md#holdfastfencecheckfailing
 
-      - alert: HoldfastArchiveAnomaly
-        expr: holdfast_archive_alarm{job!=""} > 0 or increase(holdfast_archive_anomalies_total{job!=""}[1h]) > 0
-        labels: {severity: critical}
+      - alert: HoldfastIncident
+        expr: max by (cluster, job, namespace) (holdfast_incident_id{job!=""}) > 0
+        labels: {severity: warning}
         annotations:
-          summary: "most keys under a prefix were deleted or rewritten, or a prefix has grown tenfold"
-          runbook: docs/runbook.md#holdfastarchiveanomaly
+          summary: "many keys were deleted or overwritten; run holdfastctl undo {{ $value }}"
+          runbook: docs/runbook.md#holdfastincident
 
       - alert: HoldfastArchiveUnverified
         expr: |

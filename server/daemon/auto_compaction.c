@@ -42,8 +42,21 @@ static void on_compacted(struct request *request)
     arena_done(&c->arena);
 }
 
+/* Keeps what `undo` needs for a recent incident, while less than half of the quota is in use. */
+static int64_t revision_held(const struct auto_compaction *c, int64_t revision)
+{
+    struct incidents_open open = incidents_open(node_incidents(c->node), c->io->ops->wall_ms(c->io),
+                                                INCIDENT_COMPACTION_HOLD_MS);
+    bool has_space = node_used_bytes(c->node) < node_status(c->node).quota_bytes / 2 &&
+                     node_alarms(c->node)->count == 0;
+    bool is_intact = open.first_revision > keyspace_state(c->keyspace)->compact_revision;
+    return has_space && is_intact && open.first_revision <= revision ? open.first_revision - 1
+                                                                     : revision;
+}
+
 static void compact(struct auto_compaction *c, int64_t revision)
 {
+    revision = revision_held(c, revision);
     if (revision <= 0 || revision == c->compacted_revision || c->is_pending ||
         node_status(c->node).raft.role != RAFT_LEADER || node_is_fenced(c->node))
         return;

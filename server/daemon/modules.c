@@ -22,6 +22,7 @@
 #include "server/cluster/transfer.h"
 #include "server/cluster/waiting.h"
 #include "server/daemon/peer_endpoints.h"
+#include "server/incident/module.h"
 #include "server/lease/expiry.h"
 #include "server/lease/rpc.h"
 #include "server/node/auth_state.h"
@@ -90,6 +91,7 @@ const struct node_module *const daemon_modules[] = {
     &node_removal_module,
     &node_waiting_module,
     &node_scrub_module,
+    &node_incident_module,
     &node_export_module,
     &node_peer_endpoints_module,
     &node_propose_module,

@@ -61,6 +61,23 @@ void health_note(const struct check *c, enum health_status status, const char *f
 
 /* ---- alarms and versions ---- */
 
+/* Names no prefix: any user may see findings, and they go into support bundles. */
+static void note_incidents(const struct check *c)
+{
+    const struct health *h = c->health;
+    for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
+        uint64_t id = (uint64_t)health_statistic(m->report, "holdfast_incident_id");
+        if (id == 0)
+            continue;
+        health_note(c, HEALTH_WARNING,
+                    "Undo it, or add --dismiss if it was intended (runbook: HoldfastIncident).",
+                    "incident %" PRIu64 ": many keys were deleted or overwritten; run "
+                    "`holdfastctl undo %" PRIu64 "`",
+                    id, id);
+        return;
+    }
+}
+
 static void check_alarms(const struct check *c)
 {
     static const struct {
@@ -73,8 +90,6 @@ static void check_alarms(const struct check *c)
           "Delete keys and compact, or add capacity (runbook: HoldfastNoSpace)." },
         { "holdfast_alarm_moved", true, "the cluster is fenced by a failover or migration",
           "Point clients at the new cluster (runbook: HoldfastMoved)." },
-        { "holdfast_archive_alarm", true, "the backup shows a mass deletion, rewrite or growth",
-          "Find out whether it was planned (runbook: HoldfastArchiveAnomaly)." },
         { "holdfast_state_differs", false, "CORRUPT: its data differs from another member's",
           "If no repair follows, choose which to keep (runbook: HoldfastStateDiffers)." },
         { "holdfast_alarm_corrupt", false, "its CORRUPT alarm is active",
@@ -104,6 +119,7 @@ static void check_alarms(const struct check *c)
             health_statistic(m->report, "holdfast_repairs_finished_total"))
             health_note(c, HEALTH_WARNING, "Check its disk (runbook: HoldfastDataRepaired).",
                         "%s is repairing damaged data from the other members", m->name);
+    note_incidents(c);
     health_note(c, HEALTH_OK, "", "no alarm is active");
 }
 

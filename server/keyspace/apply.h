@@ -37,6 +37,7 @@ struct keyspace_write {
     struct raft_pos pos;     /* of the entry */
     struct slice payload;    /* of the entry */
     struct slice user;       /* on whose behalf it was proposed; empty: anonymous */
+    uint64_t wall_ms;        /* of the entry; only for the trail (trail.h) */
     uint64_t auth_epoch;     /* at which the user was checked; 0: proposed by a member */
     uint64_t password_epoch; /* of the user's token; 0: no token */
     bool has_no_space;       /* a NOSPACE alarm is active */

@@ -473,6 +473,7 @@ enum etcd_error check_command(const Holdfastpb__Command *command, struct arena *
     case HOLDFASTPB__COMMAND__COMMAND_ADOPT_TIMELINE:
     case HOLDFASTPB__COMMAND__COMMAND_FENCE:
     case HOLDFASTPB__COMMAND__COMMAND_UNFENCE:
+    case HOLDFASTPB__COMMAND__COMMAND_INCIDENT:
     case HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY:
         return ETCD_OK;
     case HOLDFASTPB__COMMAND__COMMAND_AUTH:

@@ -6,6 +6,7 @@
 #include "server/keyspace/background_delete.h"
 #include "server/keyspace/lease_writers.h"
 #include "server/keyspace/migration.h"
+#include "server/keyspace/trail.h"
 
 /* Short keys deleted per slice of a revocation; well under a millisecond (I10). */
 enum { KEYSPACE_REVOKE_SLICE_KEYS = 300 };
@@ -42,6 +43,7 @@ struct keyspace {
     struct keyspace_lease_events lease_events; /* functions may be NULL */
     struct keyspace_slices slices;
     struct keyspace_counts counts;
+    struct trail *trail;
     struct background_delete background_delete;
     /* The progress of the entry being applied. */
     struct arena scratch; /* of one slice */

@@ -45,7 +45,9 @@ enum keyspace_err keyspace_open(struct keyspace **ret_ks, struct kv *kv,
     ks->users = users_open(kv, &ks->auth);
     struct hash_seed seed = kv_hash_seed_new(kv);
     ks->lease_writers = lease_writers_new(seed, kv_hash_seed_new(kv));
-    enum keyspace_err err = ks->users && ks->lease_writers ? KEYSPACE_OK : KEYSPACE_E_NOMEM;
+    ks->trail = calloc(1, sizeof *ks->trail);
+    enum keyspace_err err =
+        ks->trail && ks->users && ks->lease_writers ? KEYSPACE_OK : KEYSPACE_E_NOMEM;
     if (err == KEYSPACE_OK && loads_tables)
         err = keyspace_tables_load(kv, loaders, ks);
     if (err != KEYSPACE_OK) {
@@ -59,6 +61,7 @@ enum keyspace_err keyspace_open(struct keyspace **ret_ks, struct kv *kv,
 static void contents_free(struct keyspace *ks)
 {
     ASSERT(!ks->view);
+    free(ks->trail);
     users_close(ks->users);
     lease_writers_free(ks->lease_writers);
     arena_done(&ks->scratch);

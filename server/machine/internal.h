@@ -6,7 +6,11 @@
 #include "server/machine/machine.h"
 
 /* Cluster-wide tables. They share their numbers with enum keyspace_table. */
-enum machine_table { MACHINE_TABLE_ALARMS = 1, MACHINE_TABLE_REPL_SLOTS = 4 };
+enum machine_table {
+    MACHINE_TABLE_ALARMS = 1,
+    MACHINE_TABLE_REPL_SLOTS = 4,
+    MACHINE_TABLE_INCIDENTS = 13,
+};
 
 /* An entry that has spilled goes through SPILLED, COMPLETE and PUBLISHING. A background delete
  * starts as RUNNING, and then either does the same, or completes without spilling and becomes
@@ -46,6 +50,7 @@ struct machine {
     struct arena command_arena;
     struct raft_pos partial; /* its position if it continues in the next slice, else index 0 */
     struct pending_entry pending;
+    struct incidents incidents;
 };
 
 /* One slice of an entry. */
@@ -72,8 +77,10 @@ machine_apply_fn machine_apply_repl_slot;      /* slot.c */
 machine_apply_fn machine_apply_adopt_timeline; /* succession.c */
 machine_apply_fn machine_apply_fence;
 machine_apply_fn machine_apply_unfence;
+machine_apply_fn machine_apply_incident; /* incident.c */
 
 keyspace_load_fn machine_alarm_load;
+keyspace_load_fn machine_incidents_load;
 keyspace_load_fn replication_slot_load;
 
 /* Applies a RAFT_ENTRY_CONFIG. */

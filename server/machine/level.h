@@ -24,6 +24,9 @@ enum { MACHINE_LEVEL_OFFERS = 3 };
 /* From this level on, the log may hold compressed values (server/keyspace/compressed.h). */
 enum { MACHINE_LEVEL_COMPRESSED = 4 };
 
+/* From this level on, the leader reports incidents (incident.h). */
+enum { MACHINE_LEVEL_INCIDENTS = 5 };
+
 uint32_t machine_level_max(void);
 
 /* Returns the lowest level at which a known command may be proposed and applied. */

@@ -32,6 +32,7 @@ static enum machine_err create(struct machine **ret_m, struct kv *kv, struct mem
     static const struct keyspace_loader loaders[] = {
         { MACHINE_TABLE_ALARMS, machine_alarm_load },
         { MACHINE_TABLE_REPL_SLOTS, replication_slot_load },
+        { MACHINE_TABLE_INCIDENTS, machine_incidents_load },
         { 0 },
     };
     struct machine *m = calloc(1, sizeof *m);
@@ -402,6 +403,8 @@ static const struct {
     [HOLDFASTPB__COMMAND__COMMAND_FENCE] = { ACCESS_ADMIN, .apply_cluster = machine_apply_fence },
     [HOLDFASTPB__COMMAND__COMMAND_UNFENCE] = { ACCESS_ADMIN,
                                                .apply_cluster = machine_apply_unfence },
+    [HOLDFASTPB__COMMAND__COMMAND_INCIDENT] = { ACCESS_ADMIN,
+                                                .apply_cluster = machine_apply_incident },
 };
 
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
@@ -547,6 +550,7 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
             .pos = header->pos,
             .payload = payload,
             .user = header->user,
+            .wall_ms = header->wall_ms,
             .auth_epoch = header->auth_revision,
             .password_epoch = header->password_epoch,
             .has_no_space = machine_alarm_is_on(&m->alarms, 0, MACHINE_ALARM_NOSPACE),

@@ -20,6 +20,7 @@
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/reply.h"
 #include "server/machine/alarm.h"
+#include "server/machine/incident.h"
 #include "server/machine/level.h"
 #include "server/machine/slot.h"
 #include "server/machine/succession.h"
@@ -97,6 +98,7 @@ const struct machine_state *machine_newest(const struct machine *m);
 
 const struct machine_alarms *machine_alarms(const struct machine *m);
 const struct replication_slots *replication_slots(const struct machine *m);
+const struct incidents *machine_incidents(const struct machine *m);
 const struct succession *machine_succession(const struct machine *m);
 
 /* Returns the feature level that the command needs, or UINT32_MAX if the payload is not a command.

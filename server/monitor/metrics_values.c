@@ -56,7 +56,6 @@ static void read_archive(struct values *v, const struct archives *archive)
     if (!archive)
         return;
     v->archive = archives_status(archive);
-    v->archive_alarm = v->archive.has_alarm;
     v->archive_seen_s = v->archive.seen_ms / 1000;
     v->archive_behind_us = v->archive.behind_ms * 1000;
     v->archive_base_age_us = v->archive.base_age_ms * 1000;
@@ -73,6 +72,9 @@ void metrics_values_read(const struct monitor *p, struct values *v)
         .status = node_status(node),
         .spares = node_spares(node)->member_count,
         .node = node_counters(node),
+        .incidents = incidents_open(node_incidents(node),
+                                    p->api->options.io->ops->wall_ms(p->api->options.io),
+                                    INCIDENT_WARNING_MS),
         .grpc = *grpc_server_counters(p->gateway.grpc),
         .usage = grpc_server_usage(p->gateway.grpc),
         .revision = (uint64_t)state->revision,

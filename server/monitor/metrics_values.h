@@ -81,7 +81,7 @@ struct values {
     struct node_witness_counters witness;
     uint64_t archive_base_age_us;
     uint64_t archive_verification_age_us;
-    uint64_t archive_alarm;
+    struct incidents_open incidents;
     uint64_t archive_seen_s;
     struct process_usage process;
     uint64_t started_s;

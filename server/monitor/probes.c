@@ -156,9 +156,6 @@ static void write_backup(const struct archives *archive, struct buffer *out)
     log_time_format(status.seen_ms, time);
     if (status.seen_ms > 0)
         buffer_add_format(out, "[+]backup seen in the repository until %s\n", time);
-    if (status.has_alarm)
-        buffer_add_text(
-            out, "[!]backup alarm: an anomaly was detected; run `holdfastctl backup status`\n");
     if (status.fence_error[0] != '\0')
         buffer_add_text(out, "[!]fence check is failing: this member's log says why\n");
 }

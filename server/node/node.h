@@ -59,6 +59,7 @@ struct node_options {
     bool only_joins;                /* blank, under a provisional identity; it never bootstraps */
     bool bootstraps_with_majority;  /* of the initial members, instead of all */
     const char *root_password_hash; /* for cluster/root_user.h; borrowed; "": none */
+    const char *incident_exclude;   /* comma-separated prefixes; borrowed */
     struct lifecycle_flags lifecycle;
     bool has_source; /* --standby-of */
     bool has_backup_keys;
@@ -304,6 +305,7 @@ bool node_is_fenced(const struct node *node);
 uint64_t node_used_bytes(const struct node *node);
 const struct machine_alarms *node_alarms(const struct node *node);
 const struct replication_slots *node_repl_slots(const struct node *node);
+const struct incidents *node_incidents(const struct node *node);
 const struct succession *node_succession(const struct node *node);
 const struct lineage *node_lineage(const struct node *node);
 bool node_was_restored_to_latest(const struct node *node); /* server/lifecycle/record.h */
@@ -399,6 +401,7 @@ struct node_counters {
     uint64_t raft_refused;            /* rejected events: no capacity, or invalid messages */
     uint64_t configs_applied;         /* membership changes; a joint one counts twice */
     uint64_t scrub_completed_s;       /* Unix time of the last complete pass; 0: none yet */
+    uint64_t incident_skipped;        /* revisions that the detector could not examine */
     uint64_t store_is_damaged;        /* 1 if node_is_damaged */
     uint64_t members_replaced;        /* by this leader, because they had lost their disks */
     uint64_t replacements_deferred;   /* times that it could not do so yet */

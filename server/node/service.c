@@ -85,6 +85,11 @@ const struct machine_alarms *node_alarms(const struct node *node)
     return machine_alarms(node->machine);
 }
 
+const struct incidents *node_incidents(const struct node *node)
+{
+    return machine_incidents(node->machine);
+}
+
 const struct succession *node_succession(const struct node *node)
 {
     return machine_succession(node->machine);

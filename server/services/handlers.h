@@ -41,6 +41,7 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
 void service_operations_log_position(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_maintenance(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_fence_status(struct api_call *call, const ProtobufCMessage *request);
+void service_operations_incidents(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_unfence(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_witness(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request);

@@ -4,6 +4,7 @@
 #include "cluster.pb-c.h"
 #include "election.pb-c.h"
 #include "health.pb-c.h"
+#include "incident.pb-c.h"
 #include "lease.pb-c.h"
 #include "lock.pb-c.h"
 #include "maintenance.pb-c.h"
@@ -151,6 +152,8 @@ static const struct api_method methods[] = {
     { "/holdfastpb.Operations/FinishUpgrade", "/v3/holdfast/cluster/upgrade",
       HOLDFAST(finish_upgrade_), API_ADMIN, API_IGNORES_FENCE,
       .handle = service_operations_finish_upgrade },
+    { "/holdfastpb.Operations/Incidents", "/v3/holdfast/incidents",
+      HOLDFAST(incidents_), API_ADMIN, 0, .handle = service_operations_incidents },
     { "/holdfastpb.Operations/LogPosition", NULL,
       HOLDFAST(log_position_), API_ADMIN, API_ROUTINE | API_IGNORES_FENCE,
       .handle = service_operations_log_position },

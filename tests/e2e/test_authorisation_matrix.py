@@ -120,6 +120,7 @@ CASES = {
     "Operations/MemberReplace": FOR_ROOT,
     "Operations/Replay": FOR_ROOT,
     "Operations/Standby": FOR_ROOT,
+    "Operations/Incidents": FOR_ROOT,
     "Operations/Unfence": FOR_ROOT,
     "Operations/Witness": FOR_ROOT,
     "Election/Campaign": [({"name": SECRET, "lease": 1}, ROOT)],

@@ -6,7 +6,6 @@ import re
 import shutil
 import subprocess
 import tarfile
-import urllib.request
 
 import pytest
 
@@ -328,27 +327,15 @@ def test_restore_honors_dry_run_and_rejects_an_ambiguous_name(saved, backup, tmp
     assert "there is no restore point other" in backup.ctl(*into, "other", check=False)
 
 
-def test_a_mass_deletion_raises_an_alarm(saved, backup):
+def test_an_incident_holds_back_pruning(saved, backup):
     node = saved.nodes[0]
-    fill(node, "board/", 12)
-    add_base_backup(saved, backup.url)
+    fill(node, "board/", 30)
     holdfastctl(saved.endpoints, "del", "board/", "--prefix")
-    node.stop()
-    node.flags.append("--backup-base-interval=1s")
-    node.start().wait_for("base backup complete").stop()
-    node.flags.pop()
-    what = '100% of the keys with the prefix "board/" were deleted'
-    assert re.search(f"Error: .*{what}", backup.ctl("backup", "prune", keys=backup.all_keys(), check=False))
-    assert re.search(f"Alarm .*{what}", backup.ctl("backup", "status"))
-    node.start().wait_ready()  # a new leader checks immediately
-    wait_until(lambda: metric(node, "holdfast_archive_alarm") == 1)
-    assert metric(node, "holdfast_archive_seen_timestamp_seconds") > 0
-    with urllib.request.urlopen(node.client_url + "/readyz?verbose") as page:
-        public = page.read().decode()
-    assert "[!]backup alarm: an anomaly was detected" in public and "board/" not in public
-    assert re.search("Alarm .*need the recovery key", backup.ctl("backup", "status", keys=backup.members))
-    backup.ctl("backup", "prune", "--force")
-    assert "Alarm" not in backup.ctl("backup", "status")
+    node.wait_for("holdfastctl undo 1").stop()
+    node.start().wait_ready()  # a new leader scans the repository immediately
+    wait_until(lambda: metric(node, "holdfast_archive_seen_timestamp_seconds") > 0)
+    wait_archived(saved)
+    assert "includes an open incident" in backup.ctl("backup", "prune", "--window=1s", "--force")
 
 
 def test_large_values_are_restored_from_before_a_gap(saved, backup):

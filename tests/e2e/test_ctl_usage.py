@@ -155,7 +155,7 @@ def test_reports_of_a_backup(saved, backup):
     assert report("backup", "prune", "--dry-run", *source)["base_backups_kept"] == 1
     found = report("backup", "status", *source)
     assert found["recoverable_from"] <= found["latest_restore_point"] and found["recovery_ms"] > 0
-    assert [point["name"] for point in found["restore_points"]] == ["kept"] and found["alarm"] is None
+    assert [point["name"] for point in found["restore_points"]] == ["kept"]
     for rows in backup.root.glob("*/*/base/*/rows-*"):
         rows.unlink()
     for command in ("status", "check"):

@@ -62,7 +62,6 @@ extern const struct fuzz_target fuzz_http2;
 extern const struct fuzz_target fuzz_json;
 extern const struct fuzz_target fuzz_container;
 extern const struct fuzz_target fuzz_s3;
-extern const struct fuzz_target fuzz_profile;
 extern const struct fuzz_target fuzz_member;
 extern const struct fuzz_target fuzz_tokens;
 extern const struct fuzz_target fuzz_gunzip;

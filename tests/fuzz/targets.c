@@ -3,12 +3,12 @@
 #include "base/assert.h"
 
 const struct fuzz_target *const fuzz_targets[] = {
-    &fuzz_peer,     &fuzz_raft,       &fuzz_entry,         &fuzz_journal_page,   &fuzz_journal,
-    &fuzz_identity, &fuzz_store_meta, &fuzz_repair_marker, &fuzz_snapshot_chunk, &fuzz_snapshot,
-    &fuzz_config,   &fuzz_membership, &fuzz_bootstrap,     &fuzz_options,        &fuzz_request,
-    &fuzz_http2,    &fuzz_row,        &fuzz_json,          &fuzz_etcd_file,      &fuzz_container,
-    &fuzz_s3,       &fuzz_profile,    &fuzz_member,        &fuzz_tokens,         &fuzz_gunzip,
-    &fuzz_record,   &fuzz_compressed,
+    &fuzz_peer,       &fuzz_raft,       &fuzz_entry,         &fuzz_journal_page,   &fuzz_journal,
+    &fuzz_identity,   &fuzz_store_meta, &fuzz_repair_marker, &fuzz_snapshot_chunk, &fuzz_snapshot,
+    &fuzz_config,     &fuzz_membership, &fuzz_bootstrap,     &fuzz_options,        &fuzz_request,
+    &fuzz_http2,      &fuzz_row,        &fuzz_json,          &fuzz_etcd_file,      &fuzz_container,
+    &fuzz_s3,         &fuzz_member,     &fuzz_tokens,        &fuzz_gunzip,         &fuzz_record,
+    &fuzz_compressed,
 };
 const size_t fuzz_target_count = sizeof fuzz_targets / sizeof fuzz_targets[0];
 

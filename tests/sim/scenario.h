@@ -39,6 +39,7 @@ extern const struct scenario scenarios_of_leases[];
 extern const struct scenario scenarios_of_users[];
 extern const struct scenario scenarios_of_root_user[];
 extern const struct scenario scenarios_of_upgrades[];
+extern const struct scenario scenarios_of_incidents[];
 extern const struct scenario scenarios_of_budgets[];
 extern const struct scenario scenarios_of_archiving[];            /* with an archive */
 extern const struct scenario scenarios_of_archived_round_trips[]; /* likewise */

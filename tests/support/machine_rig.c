@@ -50,6 +50,7 @@ enum machine_err machine_rig_slice(struct machine_rig *r, const Holdfastpb__Comm
         .type = RAFT_ENTRY_COMMAND,
         .pos = { .term = 1, .index = machine_newest(r->machine)->applied.index + 1 },
         .user = slice_of_text(r->user ? r->user : ""),
+        .wall_ms = r->wall_ms,
         .auth_revision = r->epoch,
         .password_epoch = r->password_epoch,
     };

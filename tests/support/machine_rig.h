@@ -17,6 +17,7 @@ struct machine_rig {
     struct keyspace *keyspace; /* owned by the machine */
     struct arena arena;        /* for requests and replies */
     const char *user;          /* the user who proposes the commands */
+    uint64_t wall_ms;          /* of the commands */
     uint64_t epoch;            /* auth epoch of the permission check; 0: an internal command */
     uint64_t password_epoch;   /* of the user's token; 0: no token */
 };

@@ -227,7 +227,6 @@ struct archive_status archive_status(const struct archive *a)
     status.fence_error = a->chain.health.last_error.message;
     status.failing_fence_checks = status.fence_error[0] != '\0';
     status.seen_ms = a->ship.observed.until_ms;
-    status.has_alarm = a->ship.step != SHIP_IDLE && a->ship.observed.has_alarm;
     if (a->ship.log)
         status.waiting_bytes = log_reader_waiting(a->ship.log).bytes;
     if (a->ship.step != SHIP_IDLE && node_trust(a->options.node) != NODE_TRUSTED)

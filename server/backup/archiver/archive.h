@@ -46,7 +46,6 @@ struct archive_counters {
     uint64_t bases_abandoned; /* to unpin the store */
     uint64_t conflicts;       /* segments that another leader had already uploaded */
     uint64_t gaps;            /* times that the log was trimmed before it was archived */
-    uint64_t anomalies;       /* base backups with an anomaly (anomaly.h) */
     uint64_t handovers;       /* leadership transfers (handover.h); set by archives_status */
     uint64_t failures;        /* failed repository operations */
 };
@@ -64,7 +63,6 @@ struct archive_status {
     const char *last_error;
     uint64_t failing_fence_checks; /* leader only: at most one per repository */
     const char *fence_error;       /* of the first failing check; "": none */
-    bool has_alarm; /* leader only (anomaly.h). The reason names keys, so it is not exposed */
 };
 
 struct archive;

@@ -166,7 +166,6 @@ static void counters_add(struct archive_counters *to, const struct archive_count
     to->bases_abandoned += from->bases_abandoned;
     to->conflicts += from->conflicts;
     to->gaps += from->gaps;
-    to->anomalies += from->anomalies;
     to->failures += from->failures;
 }
 
@@ -174,13 +173,11 @@ struct archive_status archives_status(const struct archives *all)
 {
     struct archive_status worst = archive_status(all->items[0]);
     struct archive_counters counters = worst.counters;
-    bool has_alarm = worst.has_alarm;
     const char *fence_error = worst.fence_error;
     uint64_t failing_fence_checks = worst.failing_fence_checks;
     for (size_t i = 1; i < all->count; i++) {
         struct archive_status status = archive_status(all->items[i]);
         counters_add(&counters, &status.counters);
-        has_alarm = has_alarm || status.has_alarm;
         failing_fence_checks += status.failing_fence_checks;
         if (fence_error[0] == '\0')
             fence_error = status.fence_error;
@@ -190,7 +187,6 @@ struct archive_status archives_status(const struct archives *all)
     }
     worst.counters = counters;
     worst.counters.handovers = handover_count(all->handover);
-    worst.has_alarm = has_alarm;
     worst.fence_error = fence_error;
     worst.failing_fence_checks = failing_fence_checks;
     return worst;

@@ -5,7 +5,6 @@
 
 #include "base/buffer.h"
 #include "base/error.h"
-#include "server/backup/archiver/anomaly.h"
 #include "server/backup/archiver/chain.h"
 #include "server/backup/archiver/drain.h"
 #include "server/backup/archiver/repository_job.h"
@@ -47,7 +46,6 @@ struct upload {
     bool has_last;
     struct buffer chunks; /* of the next file */
     uint64_t pace_ms;     /* earliest start of the next file */
-    struct anomaly anomaly;
     uint64_t verified_ms; /* 0: no verification record was found */
     bool has_lost_files;  /* the repository lost files, so the base backup must be redone */
     uint64_t exported_ms;
@@ -74,6 +72,8 @@ struct scan_target {
     struct segment since;         /* the newest segment at the last scan; last.index 0: none */
     uint64_t new_segments;        /* segments uploaded after `since`, by any writer */
     uint64_t scan_count;          /* scans that this leader has completed */
+    bool updates_hold;            /* the scan stores incident_ms as META_INCIDENT */
+    uint64_t incident_ms;
 };
 
 struct scan_result {
@@ -85,8 +85,6 @@ struct scan_result {
     bool has_base;        /* a base backup at least as recent as the slot's */
     struct base base;     /* the newest base backup; pos.index 0: none */
     uint64_t verified_ms; /* time of the last verification, or the timeline's start */
-    bool is_alarm_read;   /* the anomaly alarms could be read */
-    struct anomaly_alarm alarm;
 };
 
 /* What this leader has observed in the repository. Unlike scan_result, jobs never write it. */
@@ -95,7 +93,6 @@ struct observed_state {
     uint64_t base_index; /* of the newest base backup */
     uint64_t due_index;  /* the log once reached this entry, but now ends earlier; 0: no loss */
     bool has_loss;       /* a loss that only a new base backup can repair */
-    bool has_alarm;      /* from anomaly detection (anomaly.h) */
 };
 
 void observed_update(struct observed_state *observed, const struct scan_target *expected,

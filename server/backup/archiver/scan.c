@@ -2,6 +2,7 @@
  * the log lacks. */
 
 #include "server/backup/archiver/internal.h"
+#include "server/backup/format/meta.h"
 #include "server/backup/format/verification.h"
 
 /* The last segment that starts at or before an entry. */
@@ -137,6 +138,14 @@ static uint64_t verification_time_find(struct repository *r, const struct timeli
                : timeline->began_ms;
 }
 
+/* Tells `backup prune`, which sees only the repository, about open incidents. */
+static void hold_store(struct repository *r, const struct timeline_id *id, uint64_t incident_ms)
+{
+    uint64_t stored_ms = 0;
+    if (meta_read(r, id, META_INCIDENT, &stored_ms) == REPOSITORY_OK && stored_ms != incident_ms)
+        IGNORE(meta_write(r, id, META_INCIDENT, incident_ms), "the next scan tries again");
+}
+
 bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
                    const struct scan_target *expected, struct scan_result *ret_found)
 {
@@ -152,9 +161,8 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
             !ahead_find(job, id, &last, &ret_found->ahead) ||
             !base_find(job, id, expected->slot.base_index, ret_found))
             return false;
-        struct error error; /* an unreadable restore point must not stop archiving */
-        ret_found->is_alarm_read =
-            anomaly_alarm_find(job->repository, id, &ret_found->alarm, &error);
+        if (expected->updates_hold)
+            hold_store(job->repository, id, expected->incident_ms);
         ret_found->is_complete = (expected->since.first_index == 0 || last.has_since) &&
                                  last.new_segments >= expected->new_segments;
         if (!inherited_gap_find(job, id, expected, ret_found))
@@ -186,8 +194,6 @@ void observed_update(struct observed_state *observed, const struct scan_target *
     observed->until_ms = has_base ? found->base.wall_ms : 0;
     if (has_base && !observed->has_loss && index > base_index)
         observed->until_ms = found->last.wall_max_ms;
-    if (found->is_alarm_read)
-        observed->has_alarm = found->alarm.revision > 0;
 }
 
 bool observed_is_incomplete(const struct observed_state *observed, uint64_t put_index)

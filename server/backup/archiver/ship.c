@@ -176,6 +176,11 @@ static void scan_turn(struct archive *a, uint64_t now_ms)
     a->wanted = *slot;
     s->expected.slot = *slot;
     s->expected.last_index = node_status(a->options.node).last_index;
+    struct io *io = a->options.io;
+    s->expected.updates_hold = true;
+    s->expected.incident_ms = incidents_open(node_incidents(a->options.node), io->ops->wall_ms(io),
+                                             INCIDENT_PRUNE_HOLD_MS)
+                                  .first_ms;
     repository_job_begin(&s->job, scan_run, on_scanned);
 }
 

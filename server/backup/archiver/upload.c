@@ -41,7 +41,6 @@ static void upload_end(struct upload *u)
 {
     object_drop(u);
     node_export_end(&u->export);
-    anomaly_done(&u->anomaly);
     buffer_done(&u->chunks);
     u->step = UPLOAD_IDLE;
 }
@@ -102,7 +101,6 @@ static void export_begin(struct archive *a)
         return; /* retried in the next turn */
     u->timeline = a->ship.timeline;
     u->has_next = u->is_cancelled = u->has_last = u->is_name_taken = false;
-    anomaly_begin(&u->anomaly);
     u->next_seq = 0;
     u->pace_ms = 0;
     u->step = UPLOAD_EXPORT;
@@ -250,7 +248,6 @@ static bool file_run(struct repository_job *job)
         return pack_failed(job);
     if (!object_put(job, &name))
         return false;
-    anomaly_read(&u->anomaly, buffer_slice(&u->chunks));
     u->base.file_count++;
     u->base.file_bytes += u->object_bytes;
     return true;
@@ -312,33 +309,12 @@ static bool end_run(struct repository_job *job)
     struct object_path name = path_base_manifest(&u->base.timeline, u->base.pos.index);
     if (!files_find(job))
         return false;
-    u->is_name_taken = !anomaly_end(&u->anomaly, job->repository, &u->base, &job->error);
-    if (u->is_name_taken)
-        return false;
     if (verification_find(job->repository, &u->base.timeline, &u->verified_ms) != REPOSITORY_OK)
         return repository_job_fail(job);
     if (!u->object && !base_manifest_pack(repository_keys(job->repository), &u->base, &u->object,
                                           &u->object_bytes))
         return pack_failed(job);
     return object_put(job, &name);
-}
-
-static void findings_report(struct archive *a, const struct anomaly *anomaly)
-{
-    if (anomaly->finding.verdict == PROFILE_NORMAL)
-        return;
-    a->counters.anomalies++;
-    a->ship.observed.has_alarm = true;
-    char what[RESTORE_POINT_REASON_BYTES];
-    anomaly_describe(&anomaly->finding, what);
-    LOG_WARNF("anomaly detected since the previous base backup, which now has a restore point",
-              log_text("prefix", anomaly->finding.prefix), log_text("what", what),
-              log_number("restore-point-revision", (uint64_t)anomaly->restore_point_revision));
-    for (size_t i = 0; i < anomaly->others.count; i++) {
-        anomaly_describe(&anomaly->others.items[i], what);
-        LOG_WARNF("additional anomaly detected",
-                  log_text("prefix", anomaly->others.items[i].prefix), log_text("what", what));
-    }
 }
 
 static void on_end(struct repository_job *job, bool ok)
@@ -354,7 +330,6 @@ static void on_end(struct repository_job *job, bool ok)
     u->has_yielded = false;
     a->counters.bases++;
     a->counters.base_bytes += u->base.file_bytes;
-    findings_report(a, &u->anomaly);
     if (u->verified_ms > 0)
         a->verified_ms = u->verified_ms;
     LOG_INFOF("base backup complete", log_number("revision", (uint64_t)u->base.revision),

@@ -2,7 +2,6 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -49,26 +48,6 @@ bool keys_add(struct backup_keys *keys, const char *line)
         return false;
     keys->can_sign = true;
     return signing_key_signer(&keys->signing_key, &keys->signers[keys->signer_count++]);
-}
-
-struct backup_keys keys_with_self(const struct backup_keys *keys)
-{
-    static const char purpose[] = "holdfast: what members read again";
-    uint8_t text[sizeof purpose + SIGNATURE_KEY_BYTES];
-    struct backup_keys all = *keys;
-    if (!keys->can_sign || all.recipient_count == CONTAINER_RECIPIENTS_MAX ||
-        all.identity_count == CONTAINER_RECIPIENTS_MAX || all.recipient_count == 0)
-        return all;
-    memcpy(text, purpose, sizeof purpose);
-    memcpy(text + sizeof purpose, keys->signing_key.secret, SIGNATURE_KEY_BYTES);
-    struct age_identity *own = &all.identities[all.identity_count];
-    if (EVP_Digest(text, sizeof text, own->key, NULL, EVP_sha256(), NULL) == 1 &&
-        age_identity_recipient(own, &all.recipients[all.recipient_count])) {
-        all.identity_count++;
-        all.recipient_count++;
-    }
-    explicit_bzero(text, sizeof text);
-    return all;
 }
 
 /* ---- files ---- */

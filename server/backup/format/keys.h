@@ -44,10 +44,6 @@ bool keys_read(struct backup_keys *keys, const char *path, struct error *error) 
 /* Adds the key on a line, if any. Returns false if it is invalid or there are too many keys. */
 bool keys_add(struct backup_keys *keys, const char *line) MUST_USE;
 
-/* Returns the same keys plus one that lets members decrypt what they wrote. It is derived from the
- * signing key, so exactly the members have it. Without a signing key, nothing is added. */
-struct backup_keys keys_with_self(const struct backup_keys *keys);
-
 /* Whether a node that encrypts to these concatenated public keys writes what the holder of `keys`
  * expects, and can decrypt if it has any decryption key. */
 bool keys_are_used(const struct backup_keys *keys, struct slice recipients);

@@ -1,4 +1,4 @@
-/* meta.h: timeline metadata: named numbers that `backup prune` stores for later runs.
+/* meta.h: timeline metadata: named numbers for later runs of `backup prune`.
  *
  * Objects are never overwritten, so each value is a new object and the last one counts. It holds
  * the number as a line of text, and is not signed.
@@ -12,7 +12,7 @@
 #include "server/backup/format/object_path.h"
 
 #define META_WINDOW   "window"   /* of the last run, in milliseconds */
-#define META_ACCEPTED "accepted" /* anomalies up to this revision raise no alarm */
+#define META_INCIDENT "incident" /* from the leader: when the oldest open one began; 0: none */
 
 /* Leaves *value unchanged if the key does not exist or holds no number. */
 enum repository_err meta_read(struct repository *r, const struct timeline_id *timeline,

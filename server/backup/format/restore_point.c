@@ -3,20 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "server/backup/format/private.h"
-
 static enum fetch_err failed(const struct repository *r, struct error *error)
 {
     return FAIL(error, FETCH_FAILED, "%s", repository_error(r));
-}
-
-/* The reason names a key prefix. The padding hides its length. */
-static bool reason_pack(const struct backup_keys *keys, const struct restore_point *restore_point,
-                        ProtobufCBinaryData *ret_field)
-{
-    uint8_t padded[RESTORE_POINT_REASON_BYTES] = { 0 };
-    memcpy(padded, restore_point->reason, strnlen(restore_point->reason, sizeof padded));
-    return padded[0] == 0 || private_pack(keys, slice_of(padded, sizeof padded), ret_field);
 }
 
 enum fetch_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
@@ -34,10 +23,7 @@ enum fetch_err restore_point_put(struct repository *r, const struct timeline_id 
     m.created_ms = restore_point->created_ms;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_RESTORE_POINT;
     head.restore_point = &m;
-    bool ok = reason_pack(repository_keys(r), restore_point, &m.private_reason) &&
-              object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size);
-    free(m.private_reason.data);
-    if (!ok)
+    if (!object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size))
         return FAIL(error, FETCH_FAILED, "out of memory");
     enum repository_err err = repository_create(
         r, path_restore_point(timeline, restore_point->name).text, slice_of(bytes, size));
@@ -70,19 +56,6 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     return !names->are_too_many;
 }
 
-/* An alarm counts whether or not its reason can be read. */
-static void reason_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
-                          struct restore_point *restore_point)
-{
-    restore_point->reason[0] = '\0';
-    if (field.len > 0 && private_unpack(keys, field, (uint8_t *)restore_point->reason,
-                                        sizeof restore_point->reason) != CONTAINER_OK)
-        snprintf(restore_point->reason, sizeof restore_point->reason,
-                 "an anomaly was detected (the details need the recovery key)");
-    restore_point->reason[sizeof restore_point->reason - 1] = '\0';
-    repository_text_sanitize(restore_point->reason);
-}
-
 enum fetch_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
                                   struct restore_point *restore_point, struct error *error)
 {
@@ -110,7 +83,6 @@ enum fetch_err restore_point_read(struct repository *r, const struct timeline_id
     restore_point->revision = head->restore_point->revision;
     restore_point->index = head->restore_point->index;
     restore_point->created_ms = head->restore_point->created_ms;
-    reason_unpack(repository_keys(r), head->restore_point->private_reason, restore_point);
     object_header_free(head);
     return FETCH_OK;
 }

@@ -13,13 +13,12 @@
 #include "base/error.h"
 #include "server/backup/format/fetch.h"
 
-enum { RESTORE_POINT_NAME_BYTES = 64, RESTORE_POINT_REASON_BYTES = 160, RESTORE_POINTS_MAX = 1024 };
+enum { RESTORE_POINT_NAME_BYTES = 64, RESTORE_POINTS_MAX = 1024 };
 
 struct restore_point {
     char name[RESTORE_POINT_NAME_BYTES];
     int64_t revision;
     uint64_t created_ms;
-    char reason[RESTORE_POINT_REASON_BYTES]; /* set only by anomaly detection; stored encrypted */
     bool is_authentic; /* set by reads: it matches its path, and is signed if there is a signer */
     /* The last log entry that it includes. A revision alone would omit later changes to users,
      * roles and leases. 0: the operator specified a revision. */

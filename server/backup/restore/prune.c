@@ -2,12 +2,12 @@
 
 #include <stdlib.h>
 
-#include "server/backup/archiver/anomaly.h"
 #include "server/backup/format/heartbeat.h"
 #include "server/backup/format/meta.h"
 #include "server/backup/restore/catalog_remove.h"
 #include "server/backup/restore/timestamps.h"
 #include "server/backup/restore/verify.h"
+#include "server/machine/incident.h"
 
 struct prune {
     const struct prune_options *options;
@@ -16,7 +16,7 @@ struct prune {
     struct retention_base *bases; /* as in the catalog */
     struct retention_restore_point *restore_points;
     size_t restore_point_count;
-    uint64_t accepted; /* the revision of the alarm that this run clears; 0: none */
+    uint64_t incident_ms; /* the window reaches back before this; 0: no incident */
     bool has_new_window;
     size_t *old_log; /* catalog positions of the log files to remove */
     size_t old_log_count;
@@ -42,20 +42,15 @@ static bool order_check(struct prune *p)
                      path_dir(&p->catalog->timeline.id, "").text);
 }
 
-static bool alarm_check(struct prune *p)
+/* The record is unsigned and may outlive its cluster, so its age is checked here too. */
+static bool incident_find(struct prune *p)
 {
-    struct anomaly_alarm alarm;
-    if (!anomaly_alarm_find(p->catalog->repository, &p->catalog->timeline.id, &alarm, p->error))
-        return false;
-    p->accepted = alarm.revision;
-    if (alarm.revision == 0 || p->options->is_forced)
-        return true;
-    p->result.has_alarm = true;
-    return error_set(p->error,
-                     "nothing is removed: since restore point %s, %s%s; if that was intended or "
-                     "has been repaired, run once with --force",
-                     alarm.restore_point.name, alarm.restore_point.reason,
-                     alarm.count > 1 ? "; `backup status` lists earlier alarms" : "");
+    struct repository *r = p->catalog->repository;
+    if (meta_read(r, &p->catalog->timeline.id, META_INCIDENT, &p->incident_ms) != REPOSITORY_OK)
+        return error_set(p->error, "%s", repository_error(r));
+    if (p->incident_ms + INCIDENT_PRUNE_HOLD_MS <= p->options->now_ms)
+        p->incident_ms = 0;
+    return true;
 }
 
 /* A shorter window is usually a typo or a forgotten flag, and removal cannot be undone. */
@@ -76,8 +71,7 @@ static bool window_check(struct prune *p)
 /* Metadata is stored last, because a full repository has no space for it until then. */
 static bool meta_commit(struct prune *p)
 {
-    return (p->accepted == 0 || meta_save(p, META_ACCEPTED, p->accepted)) &&
-           (!p->has_new_window || meta_save(p, META_WINDOW, p->options->rules.window_ms));
+    return !p->has_new_window || meta_save(p, META_WINDOW, p->options->rules.window_ms);
 }
 
 /* ---- what is kept ---- */
@@ -145,10 +139,15 @@ static bool restore_points_find(struct prune *p)
 static bool retention_apply(struct prune *p, uint64_t end_ms)
 {
     const struct catalog *c = p->catalog;
+    struct retention_rules rules = p->options->rules;
+    p->result.is_held = p->incident_ms > 0 && p->incident_ms <= end_ms &&
+                        end_ms - p->incident_ms >= rules.window_ms;
+    if (p->result.is_held)
+        rules.window_ms = end_ms - p->incident_ms + 1;
     for (;;) { /* each round but the last corrects the time of one base backup */
         struct timestamps_before before;
         size_t first = 0;
-        retention_evaluate(&p->options->rules, end_ms, p->bases, c->base_count, p->restore_points,
+        retention_evaluate(&rules, end_ms, p->bases, c->base_count, p->restore_points,
                            p->restore_point_count);
         while (p->bases[first].log_kept_until != UINT64_MAX)
             first++;
@@ -420,7 +419,7 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
                struct error *error)
 {
     struct prune p = { .options = options, .catalog = options->catalog, .error = error };
-    bool ok = order_check(&p) && alarm_check(&p) && window_check(&p) && restore_points_find(&p) &&
+    bool ok = order_check(&p) && incident_find(&p) && window_check(&p) && restore_points_find(&p) &&
               retention_decide(&p) && replacements_verify(&p) && bases_remove(&p) &&
               log_remove(&p) && verifications_remove(&p) &&
               (options->is_dry ||

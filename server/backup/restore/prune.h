@@ -26,7 +26,7 @@ struct prune_options {
     struct retention_rules rules;
     uint64_t now_ms; /* local time, so that a future timestamp cannot make everything look old */
     bool is_dry;     /* only count */
-    bool is_forced;  /* accept a shorter window, and any detected anomalies */
+    bool is_forced;  /* accept a shorter window */
     uint64_t first_window_ms; /* the previous window to assume if none is recorded */
 };
 
@@ -37,7 +37,7 @@ struct prune_result {
     uint64_t bytes_removed;
     size_t objects_locked; /* expired, but still protected by object lock */
     uint64_t since_ms;     /* start of the recovery window */
-    bool has_alarm;        /* it failed because of an anomaly alarm (anomaly.h) */
+    bool is_held;          /* the window was extended for an open incident */
 };
 
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,

@@ -1,7 +1,7 @@
 /* final_base.h: the base backup of a member that is being demoted (final_upload.h).
  *
- * Unlike the leader's (server/backup/archiver/upload.c), it needs no quorum, and is neither
- * throttled nor examined for anomalies.
+ * Unlike the leader's (server/backup/archiver/upload.c), it needs no quorum, and is not
+ * throttled.
  *
  * Owner:    the caller (embedded).
  * Lifetime: final_base_begin .. final_base_end, with no job running and is_reading false.

@@ -432,20 +432,16 @@ tests:
               summary: 'the backup has not been verified for a week: check the holdfast-backup jobs'
               runbook: docs/runbook.md#holdfastarchiveunverified
 
-  - name: one member has the anomaly alarm, and another has counted an anomaly
+  - name: all members report the same incident
     interval: 1m
     input_series:
-      - {series: 'holdfast_archive_alarm{job="kv",instance="n1"}', values: '1x5'}
-      - {series: 'holdfast_archive_anomalies_total{job="kv",instance="n2"}', values: '0 1x4'}
+      - {series: 'holdfast_incident_id{job="kv",instance="n1"}', values: '0 7x4'}
+      - {series: 'holdfast_incident_id{job="kv",instance="n2"}', values: '0 7x4'}
     alert_rule_test:
       - eval_time: 3m
-        alertname: HoldfastArchiveAnomaly
+        alertname: HoldfastIncident
         exp_alerts:
-          - exp_labels: {severity: critical, job: kv, instance: n1}
+          - exp_labels: {severity: warning, job: kv}
             exp_annotations:
-              summary: most keys under a prefix were deleted or rewritten, or a prefix has grown tenfold
-              runbook: docs/runbook.md#holdfastarchiveanomaly
-          - exp_labels: {severity: critical, job: kv, instance: n2}
-            exp_annotations:
-              summary: most keys under a prefix were deleted or rewritten, or a prefix has grown tenfold
-              runbook: docs/runbook.md#holdfastarchiveanomaly
+              summary: many keys were deleted or overwritten; run holdfastctl undo 7
+              runbook: docs/runbook.md#holdfastincident

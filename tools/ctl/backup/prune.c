@@ -17,8 +17,7 @@ static const struct flag weeks_flag =
     FLAG("weeks", FLAG_INT, "12", "number of weekly base backups to keep");
 static const struct flag months_flag =
     FLAG("months", FLAG_INT, "12", "number of monthly base backups to keep");
-static const struct flag force_flag =
-    FLAG("force", FLAG_BOOL, "false", "allow a shorter --window, and acknowledge an anomaly alarm");
+static const struct flag force_flag = FLAG("force", FLAG_BOOL, "false", "allow a shorter --window");
 
 #define FIRST_WINDOW_MS ((uint64_t)14 * 24 * 60 * 60 * 1000)
 
@@ -91,6 +90,9 @@ static void result_print(struct output *o, const struct prune_result *result)
                     "Locked    %zu expired files are still under object lock; "
                     "a later run will remove them\n",
                     result->objects_locked);
+    output_bool(o, "is_held_by_incident", result->is_held);
+    if (result->is_held)
+        output_line(o, "Held      the window includes an open incident; see `holdfastctl undo`\n");
     output_line(o, "Kept      everything since %s, and every restore point\n",
                 time_spec_format(result->since_ms, since));
 }
@@ -100,15 +102,14 @@ static enum ctl_exit backup_prune_run(struct ctl *ctl)
     struct ctl_error error;
     struct source s = { 0 };
     struct retention_rules rules;
-    struct prune_result result = { .has_alarm = false };
+    struct prune_result result = { .is_held = false };
     struct merge_result merged = { .files = 0 };
     struct output o = output_begin(ctl);
     bool ok = rules_read(ctl, &rules, &error) && source_open(&s, ctl, &error) &&
               prune(&s, &rules, &result, &error);
     if (ok)
         result_print(&o, &result);
-    if (ok || result.has_alarm) /* merging discards no data */
-        ok = merge(&s, &merged, &error) && ok;
+    ok = ok && merge(&s, &merged, &error);
     if (merged.files > 0)
         output_line(&o, "Merged    %zu log segments into %zu bundles\n", merged.segments,
                     merged.files);

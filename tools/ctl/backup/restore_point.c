@@ -7,7 +7,6 @@
 
 #include "base/clock.h"
 #include "operations.pb-c.h"
-#include "server/backup/archiver/anomaly.h"
 #include "server/members/epoch.h"
 #include "tools/ctl/backup/services.h"
 #include "tools/ctl/backup/source.h"
@@ -56,10 +55,6 @@ static bool name_parse(const struct ctl *ctl, struct restore_point *ret_restore_
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "backup mark needs a name of up to %zu letters, digits and -_.",
                         sizeof ret_restore_point->name - 1);
-    if (anomaly_restore_point_revision(name) > 0)
-        return ctl_fail(
-            ret_error, CTL_EXIT_BAD_ARGS,
-            "names like %s are reserved for automatic restore points; choose another name", name);
     memcpy(ret_restore_point->name, name, strlen(name) + 1);
     return true;
 }

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/number.h"
-#include "server/backup/archiver/anomaly.h"
 #include "server/backup/format/restore_point.h"
 #include "server/backup/format/verification.h"
 #include "server/backup/restore/verify.h"
@@ -119,45 +118,17 @@ static bool restore_points_print(struct source *s, struct output *o, struct ctl_
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
     output_list(o, "restore_points");
     for (size_t i = 0; i < count; i++) {
-        output_line(o, "Named     restore point %s: revision %" PRId64 ", created %s%s%s\n",
+        output_line(o, "Named     restore point %s: revision %" PRId64 ", created %s\n",
                     restore_points[i].name, restore_points[i].revision,
-                    time_spec_format(restore_points[i].created_ms, time),
-                    restore_points[i].reason[0] != '\0' ? ": " : "", restore_points[i].reason);
+                    time_spec_format(restore_points[i].created_ms, time));
         output_object(o, NULL);
         output_text(o, "name", restore_points[i].name);
         output_int(o, "revision", restore_points[i].revision);
         output_time(o, "created", restore_points[i].created_ms);
-        output_text(o, "reason", restore_points[i].reason);
         output_close(o);
     }
     output_close(o);
     free(restore_points);
-    return true;
-}
-
-static bool alarm_print(struct source *s, struct output *o, struct ctl_error *ret_error)
-{
-    struct anomaly_alarm alarm;
-    if (!anomaly_alarm_find(s->repository, &s->catalog.timeline.id, &alarm, &s->error))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
-    if (alarm.revision <= 0) {
-        output_null(o, "alarm");
-        return true;
-    }
-    output_object(o, "alarm");
-    output_text(o, "restore_point", alarm.restore_point.name);
-    output_text(o, "reason", alarm.restore_point.reason);
-    output_uint(o, "count", alarm.count);
-    output_close(o);
-    output_line(o,
-                "Alarm     since restore point %s, %s\n"
-                "          Pruning is suspended until you acknowledge this with "
-                "`backup prune --force`\n",
-                alarm.restore_point.name, alarm.restore_point.reason);
-    if (alarm.count > 1)
-        output_line(
-            o, "          That also acknowledges %u earlier alarm(s); see the restore points\n",
-            (unsigned)alarm.count - 1);
     return true;
 }
 
@@ -172,7 +143,7 @@ static enum ctl_exit backup_status_run(struct ctl *ctl)
         totals_print(&s, &o);
         object_lock_print(s.repository, &o);
         ok = restorable_print(&s, &o, &problems, &error) && verification_print(&s, &o, &error) &&
-             restore_points_print(&s, &o, &error) && alarm_print(&s, &o, &error);
+             restore_points_print(&s, &o, &error);
     }
     if (ok && problems > 0)
         ok = ctl_fail(&error, CTL_EXIT_ERROR, "problems found in the backup: %zu", problems);

@@ -6,8 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "server/backup/archiver/anomaly.h"
 #include "server/backup/format/meta.h"
+#include "server/backup/format/restore_point.h"
 #include "server/backup/format/timelines.h"
 #include "server/backup/format/verification.h"
 #include "server/backup/repository/kind.h"
@@ -130,21 +130,6 @@ Test(planted, a_manifest_does_not_outrank_the_newest_base_backup)
     cr_assert_eq(newest.pos.index, 10);
     cr_assert_eq(fetch_base_newest(rig.repository, &rig.timeline, 10, &newest, &error),
                  FETCH_ABSENT);
-}
-
-Test(planted, a_restore_point_does_not_hide_an_alarm)
-{
-    struct anomaly_alarm alarm;
-    const struct restore_point restore_point = { .name = "before-30",
-                                                 .revision = 20,
-                                                 .reason = "deleted" };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
-                 FETCH_OK);
-    plant(path_restore_point(&rig.timeline, "before-999"));
-    plant(path_restore_point(&rig.timeline, "before-x/before-998"));
-    cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &error), "%s",
-              error.message);
-    cr_assert_eq(alarm.revision, 30);
 }
 
 Test(planted, a_copied_restore_point_does_not_outrank_the_original)

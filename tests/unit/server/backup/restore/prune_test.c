@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "server/backup/format/meta.h"
 #include "server/backup/format/verification.h"
 #include "server/backup/repository/kind.h"
 #include "tests/support/archive_rig.h"
@@ -198,23 +199,16 @@ static const char *attempt(struct prune_options options)
     return ok ? "" : error.message;
 }
 
-Test(prune, an_alarm_blocks_pruning_until_it_is_forced)
+Test(prune, an_open_incident_extends_the_window_for_a_limited_time)
 {
-    static const struct restore_point found[] = { { "before-41", 21, 0, "app/ is gone", false, 0 },
-                                                  { "before-101", 81, 0, "web/ is gone", false,
-                                                    0 } };
-    const struct prune_options defaults = { .is_forced = false };
-    struct error error;
-    restore_point_add("before-2027", 81); /* created by an operator */
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[0], &error), FETCH_OK);
-    cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true, .is_dry = true }), "");
-    cr_assert_not_null(strstr(attempt(defaults), "app/ is gone"));
-    expect("base", BASES);
-    cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true }), "");
-    cr_assert_str_eq(attempt(defaults), "");
-    expect("base", BASE("21", "00000000000003fd") BASE("81", "0000000000000439"));
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[1], &error), FETCH_OK);
-    cr_assert_not_null(strstr(attempt(defaults), "web/ is gone"));
+    cr_assert_eq(meta_write(rig.repository, &rig.timeline, META_INCIDENT, 2 * DAY_MS + 500),
+                 REPOSITORY_OK);
+    struct prune_result result = prune(DAY_MS, 6 * DAY_MS, true);
+    cr_assert(result.is_held);
+    cr_assert_eq(result.since_ms, 2 * DAY_MS);
+    cr_assert_eq(prune(DAY_MS, 33 * DAY_MS, true).since_ms, 4 * DAY_MS);
+    cr_assert_eq(meta_write(rig.repository, &rig.timeline, META_INCIDENT, 0), REPOSITORY_OK);
+    cr_assert_eq(prune(DAY_MS, 6 * DAY_MS, true).since_ms, 4 * DAY_MS);
 }
 
 Test(prune, shortening_the_window_requires_force)

@@ -1,0 +1,149 @@
+#include "server/incident/module.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "base/number.h"
+#include "proto/pb_arena.h"
+#include "proto/pb_value.h"
+#include "server/incident/detector.h"
+#include "server/node/replica/state.h"
+
+enum { REST_PER_STEP = 4, REST_MS_MAX = 5000 };
+
+struct node_incident {
+    struct node *node;
+    struct detector *detector; /* NULL unless this member leads */
+    bool is_busy;              /* with the job or the request */
+    uint64_t began_ms, due_ms;
+    uint64_t logged_id;
+    struct io_job job;
+    struct request request;
+    struct arena arena;
+};
+
+/* A cluster that has stopped its writes for a cutover must not extend its log. */
+static bool may_report(const struct node *node)
+{
+    return !node->is_draining && !node->has_failed && node_leads(node) &&
+           !node_is_read_only(node) && !node_is_fenced(node) && !node_is_damaged(node) &&
+           !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_READONLY) &&
+           node_machine_state(node)->feature_level >= MACHINE_LEVEL_INCIDENTS;
+}
+
+/* Logs are read more widely than keys, so the prefix is left to `undo`. */
+static void incidents_log(struct node_incident *n)
+{
+    const struct incidents *list = node_incidents(n->node);
+    for (const struct incident *i = list->items; i < list->items + list->count; i++) {
+        char hint[64];
+        if (i->id <= n->logged_id)
+            continue;
+        snprintf(hint, sizeof hint, "holdfastctl undo %" PRIu64, i->id);
+        LOG_WARNF("incident detected: many keys were deleted or overwritten",
+                  log_number("keys", i->keys),
+                  log_number("first-revision", (uint64_t)i->extent.first_revision),
+                  log_text("hint", hint));
+    }
+    n->logged_id = list->last_id;
+}
+
+static void on_proposed(struct request *request)
+{
+    struct node_incident *n = LIST_ENTRY(request, struct node_incident, request);
+    n->is_busy = false;
+    if (request->reply.error == ETCD_OK)
+        incidents_log(n);
+}
+
+static void list_propose(struct node_incident *n, struct slice list)
+{
+    Holdfastpb__IncidentChange change = HOLDFASTPB__INCIDENT_CHANGE__INIT;
+    change.list = pb_of_slice(list);
+    Holdfastpb__Command command = PB_COMMAND(INCIDENT, incident, &change);
+    arena_reset(&n->arena);
+    n->request = (struct request){ .reply.arena = &n->arena, .done = on_proposed };
+    n->is_busy = pb_arena_pack(&n->arena, &command.base, &n->request.command);
+    if (n->is_busy)
+        node_submit(n->node, &n->request);
+}
+
+static void step_run(struct io_job *job)
+{
+    detector_run(LIST_ENTRY(job, struct node_incident, job)->detector);
+}
+
+static void step_done(struct io_job *job)
+{
+    struct node_incident *n = LIST_ENTRY(job, struct node_incident, job);
+    struct node *node = n->node;
+    struct detector_result result = detector_end(n->detector);
+    uint64_t now_ms = io_now_ms(node->io);
+    work_end(&node->work, WORK_JOB);
+    node->counters.incident_skipped += result.skipped_revisions;
+    n->is_busy = false;
+    n->due_ms = max_u64(result.has_more ? 0 : n->due_ms,
+                        now_ms + min_u64(REST_PER_STEP * (now_ms - n->began_ms), REST_MS_MAX));
+    if (result.list.size > 0 && may_report(node))
+        list_propose(n, result.list);
+}
+
+static void step_begin(struct node_incident *n, uint64_t now_ms)
+{
+    struct node *node = n->node;
+    n->began_ms = now_ms;
+    n->due_ms = now_ms + DETECTOR_INTERVAL_MS;
+    if (!may_report(node))
+        return;
+    if (!n->detector) {
+        n->detector = detector_new(node->options.incident_exclude);
+        n->logged_id = node_incidents(node)->last_id;
+    }
+    struct detector_time time = { now_ms, node->io->ops->wall_ms(node->io) };
+    n->is_busy = n->detector && detector_begin(n->detector, node->machine, time);
+    if (n->is_busy)
+        node_job_begin(node, &n->job, step_run, step_done);
+}
+
+static void incident_on_turn(struct node *node)
+{
+    struct node_incident *n = node->incident;
+    if (n->is_busy)
+        return;
+    if (node->status.role == RAFT_LEADER) {
+        uint64_t now_ms = io_now_ms(node->io);
+        if (now_ms >= n->due_ms)
+            step_begin(n, now_ms);
+        io_wake_at(node->io, n->due_ms);
+    } else if (n->detector) {
+        detector_free(n->detector);
+        n->detector = NULL;
+    }
+}
+
+static bool incident_open(struct node *node)
+{
+    node->incident = calloc(1, sizeof *node->incident);
+    if (!node->incident)
+        return false;
+    node->incident->node = node;
+    arena_init(&node->incident->arena, 4 * INCIDENTS_ROW_BYTES_MAX);
+    return true;
+}
+
+static void incident_done(struct node *node)
+{
+    if (!node->incident)
+        return;
+    detector_free(node->incident->detector);
+    arena_done(&node->incident->arena);
+    free(node->incident);
+}
+
+const struct node_module node_incident_module = {
+    .open = incident_open,
+    .on_turn = incident_on_turn,
+    .done = incident_done,
+};

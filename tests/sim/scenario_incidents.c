@@ -1,0 +1,89 @@
+/* Incidents across elections, snapshots and power failures. */
+#include <stdio.h>
+
+#include "server/machine/incident.h"
+#include "tests/sim/scenario.h"
+
+enum { KEYS = 60, DETECTION_MS = 10000 };
+
+static const char *key_of(uint32_t number)
+{
+    static char key[32];
+    snprintf(key, sizeof key, "board/%u", number);
+    return key;
+}
+
+static void expect_incident(struct scenario_run *s, int64_t first, int64_t last)
+{
+    scenario_advance(s, DETECTION_MS);
+    for (uint32_t n = 0; n < s->sim->options.node_count && !scenario_has_failed(s); n++) {
+        const struct incidents *list = node_incidents(daemon_node(scenario_host(s, n)->daemon));
+        const struct incident *i = list->items;
+        scenario_expect(s,
+                        list->count == 1 && i->keys == KEYS && i->flags == INCIDENT_DELETIONS &&
+                            i->extent.first_revision == first && i->extent.last_revision == last,
+                        "node %u has %u incidents, the first with %u keys", n, list->count,
+                        (unsigned)i->keys);
+    }
+}
+
+static uint32_t start_and_fill(struct scenario_run *s)
+{
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    for (uint32_t i = 0; i < KEYS; i++)
+        scenario_put(s, leader, key_of(i), "post");
+    return leader;
+}
+
+static void test_failover(struct scenario_run *s)
+{
+    uint32_t leader = start_and_fill(s);
+    uint64_t kill_at = 5 + prng_below(&s->rng, KEYS - 10);
+    int64_t first = scenario_delete(s, leader, key_of(0)), last = first;
+    for (uint32_t i = 1; i < KEYS && !scenario_has_failed(s); i++) {
+        scenario_advance(s, 300);
+        if (i == kill_at) {
+            sim_host_kill(scenario_host(s, leader));
+            leader = scenario_leader_except(s, leader);
+        }
+        last = scenario_delete(s, leader, key_of(i));
+    }
+    scenario_advance(s, DETECTION_MS);
+    scenario_write_bulk(s, leader);
+    scenario_heal(s);
+    expect_incident(s, first, last);
+    for (uint32_t n = 0; n < s->sim->options.node_count && !scenario_has_failed(s); n++) {
+        sim_host_cut_power(scenario_host(s, n));
+        sim_host_power_on(scenario_host(s, n));
+    }
+    scenario_heal(s);
+    expect_incident(s, first, last);
+}
+
+static void test_background_delete(struct scenario_run *s)
+{
+    const struct keyspace_slices slow = { .delete_keys = 4,
+                                          .background_keys_min = 1,
+                                          .pause_ms = 150 };
+    uint32_t leader = start_and_fill(s);
+    if (scenario_has_failed(s))
+        return;
+    struct node *node = daemon_node(scenario_host(s, leader)->daemon);
+    keyspace_set_slices(node_keyspace(node), &slow);
+    struct scenario_op *op = scenario_begin_delete(s, leader, "board/", "board0");
+    for (int i = 0; i < 5; i++)
+        scenario_put(s, leader, "other", "value");
+    int64_t revision = scenario_await(s, op)->revision;
+    scenario_expect(s, node_counters(node).background_deletes == 1, "no background delete");
+    expect_incident(s, revision, revision);
+}
+
+const struct scenario scenarios_of_incidents[] = {
+    { "incident-failover",
+      "a burst that spans an election is one incident, which every member keeps", test_failover,
+      3 },
+    { "incident-background", "a background delete is an incident of one revision",
+      test_background_delete, 3 },
+    { 0 },
+};
