@@ -182,7 +182,8 @@ function enterPage(isNew) {
 /* ---- the recovery drill ---- */
 
 const incidentCard = ({ id, keys, prefix, command }) => make("div", { class: "incident" },
-  make("strong", {}, t("incident", id, keys, prefix)), t("undo"), make("code", {}, command),
+  make("strong", {}, t("incident", id, keys, prefix)), t("undo"),
+  make("code", {}, ...command.split(/( )/).map((part) => part === " " ? part : make("span", {}, part))),
   make("button", { onclick: () => navigator.clipboard.writeText(command) }, t("copy")));
 
 const jobCard = () => make("div", {}, t("drill"), make("button", {
