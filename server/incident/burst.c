@@ -333,6 +333,36 @@ static void select_single_request(struct burst_search *s)
         select_span(s, span);
 }
 
+/* Whether the burst has left the subdirectory of this loss nearly intact. */
+static bool is_bystander(struct burst_search *s, const struct extent *burst, const struct loss *l)
+{
+    uint64_t before, after, lost = 0;
+    struct slice child = group_of(l, burst);
+    if (child.size == burst->prefix_bytes || !keys_count(s, child, s->read.revision, &after))
+        return false;
+    for (size_t i = 0; i < s->count; i++)
+        lost += is_under(s->selected[i], child) ? s->selected[i]->keys : 0;
+    if (s->kind == INCIDENT_DELETIONS && keys_count(s, child, burst->first_revision - 1, &before))
+        lost = min_u64(lost, before - min_u64(after, before));
+    return !is_large_share(2 * lost, after);
+}
+
+/* A wide prefix has ordinary losses too, which must not prolong the burst. Drops those at either
+ * end that are bystanders and out of step with it. */
+static void select_without_bystanders(struct burst_search *s)
+{
+    struct extent burst = burst_selected(s).extent;
+    struct span span = { 0, s->count };
+    uint64_t pace = pace_ms(s);
+    for (size_t i = 1; i < s->count / 2 && is_bystander(s, &burst, s->selected[i - 1]); i++)
+        if (gap_before(s, i) > 2 * pace)
+            span.begin = i;
+    for (size_t i = s->count - 1; i > s->count / 2 && is_bystander(s, &burst, s->selected[i]); i--)
+        if (gap_before(s, i) > 2 * pace)
+            span.end = i;
+    select_span(s, span);
+}
+
 /* ---- whether it is an incident ---- */
 
 static bool is_ongoing(const struct burst_search *s, const struct burst *b)
@@ -436,6 +466,8 @@ static bool selection_judge(struct burst_search *s, struct span part)
     struct burst b = burst_selected(s);
     if (!is_incident(s, &b, &jaccard))
         return false;
+    select_without_bystanders(s);
+    b = burst_selected(s);
     bool is_due = !is_ongoing(s, &b) || b.extent.last_ms >= b.extent.first_ms + REPORT_AFTER_MS;
     select_routine(s, part, &b);
     for (size_t n = 0; n < s->count; n++)

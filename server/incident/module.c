@@ -17,8 +17,9 @@ struct node_incident {
     struct node *node;
     struct detector *detector; /* NULL unless this member leads */
     bool is_busy;              /* with the job or the request */
-    uint64_t began_ms, due_ms;
+    uint64_t began_ms;
     uint64_t logged_id;
+    struct timer timer;
     struct io_job job;
     struct request request;
     struct arena arena;
@@ -31,6 +32,12 @@ static bool may_report(const struct node *node)
            !node_is_read_only(node) && !node_is_fenced(node) && !node_is_damaged(node) &&
            !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_READONLY) &&
            node_machine_state(node)->feature_level >= MACHINE_LEVEL_INCIDENTS;
+}
+
+static void schedule(struct node_incident *n, uint64_t due_ms)
+{
+    if (!n->node->is_draining && !io_timer_set(n->node->io, &n->timer, due_ms))
+        LOG_WARNF("incident detection has stopped until the next election: out of memory");
 }
 
 /* Logs are read more widely than keys, so the prefix is left to `undo`. */
@@ -82,10 +89,11 @@ static void step_done(struct io_job *job)
     struct detector_result result = detector_end(n->detector);
     uint64_t now_ms = io_now_ms(node->io);
     work_end(&node->work, WORK_JOB);
+    node->counters.incident_steps++;
     node->counters.incident_skipped += result.skipped_revisions;
     n->is_busy = false;
-    n->due_ms = max_u64(result.has_more ? 0 : n->due_ms,
-                        now_ms + min_u64(REST_PER_STEP * (now_ms - n->began_ms), REST_MS_MAX));
+    schedule(n, max_u64(result.has_more ? 0 : n->began_ms + DETECTOR_INTERVAL_MS,
+                        now_ms + 1 + min_u64(REST_PER_STEP * (now_ms - n->began_ms), REST_MS_MAX)));
     if (result.list.size > 0 && may_report(node))
         list_propose(n, result.list);
 }
@@ -94,7 +102,6 @@ static void step_begin(struct node_incident *n, uint64_t now_ms)
 {
     struct node *node = n->node;
     n->began_ms = now_ms;
-    n->due_ms = now_ms + DETECTOR_INTERVAL_MS;
     if (!may_report(node))
         return;
     if (!n->detector) {
@@ -107,20 +114,30 @@ static void step_begin(struct node_incident *n, uint64_t now_ms)
         node_job_begin(node, &n->job, step_run, step_done);
 }
 
-static void incident_on_turn(struct node *node)
+static void on_timer(void *owner)
 {
-    struct node_incident *n = node->incident;
-    if (n->is_busy)
-        return;
-    if (node->status.role == RAFT_LEADER) {
-        uint64_t now_ms = io_now_ms(node->io);
-        if (now_ms >= n->due_ms)
-            step_begin(n, now_ms);
-        io_wake_at(node->io, n->due_ms);
-    } else if (n->detector) {
+    struct node_incident *n = owner;
+    uint64_t now_ms = io_now_ms(n->node->io);
+    if (!n->is_busy && n->node->status.role != RAFT_LEADER) {
         detector_free(n->detector);
         n->detector = NULL;
+        return;
     }
+    schedule(n, now_ms + DETECTOR_INTERVAL_MS);
+    if (!n->is_busy)
+        step_begin(n, now_ms);
+}
+
+static void incident_on_status(struct node *node, const struct raft_status *before)
+{
+    (void)before;
+    if (node->status.role == RAFT_LEADER)
+        schedule(node->incident, io_now_ms(node->io) + DETECTOR_INTERVAL_MS);
+}
+
+static void incident_drain(struct node *node)
+{
+    io_timer_cancel(node->io, &node->incident->timer);
 }
 
 static bool incident_open(struct node *node)
@@ -129,6 +146,7 @@ static bool incident_open(struct node *node)
     if (!node->incident)
         return false;
     node->incident->node = node;
+    timer_init(&node->incident->timer, on_timer, node->incident);
     arena_init(&node->incident->arena, 4 * INCIDENTS_ROW_BYTES_MAX);
     return true;
 }
@@ -137,6 +155,7 @@ static void incident_done(struct node *node)
 {
     if (!node->incident)
         return;
+    incident_drain(node);
     detector_free(node->incident->detector);
     arena_done(&node->incident->arena);
     free(node->incident);
@@ -144,6 +163,7 @@ static void incident_done(struct node *node)
 
 const struct node_module node_incident_module = {
     .open = incident_open,
-    .on_turn = incident_on_turn,
+    .on_status = incident_on_status,
+    .drain = incident_drain,
     .done = incident_done,
 };

@@ -5,7 +5,7 @@
 
 #include "base/number.h"
 
-enum { MERGE_MS = 1000, CHURN_GENERATIONS = 3 };
+enum { MERGE_MS = 1000, CHURN_GENERATIONS = 3, CHURN_ONSET_LOSSES = 10 };
 
 /* ---- directories ---- */
 
@@ -95,24 +95,26 @@ static int by_directory(const void *a, const void *b)
 
 /* A generation begins with the loss of something that was written after the previous one began. An
  * accident has one generation, whereas a queue has many. In such a directory, it is routine to lose
- * recent keys one at a time. */
+ * recent keys one at a time, as were the few losses with which the churn began. */
 static void churn_grade(struct window *w)
 {
     qsort(w->losses, w->count, sizeof *w->losses, by_directory);
     for (struct loss *first = w->losses, *end = first; first < w->losses + w->count; first = end) {
         uint32_t generations = 0;
+        struct loss *onset_end = first;
         for (int64_t began = 0;
              end < w->losses + w->count &&
              slice_equal(extent_prefix(&end->extent), extent_prefix(&first->extent));
              end++) {
             if (end->born_revision >= began) {
                 began = end->extent.first_revision;
-                generations++;
+                if (++generations == CHURN_GENERATIONS && end - first <= CHURN_ONSET_LOSSES)
+                    onset_end = end;
             }
         }
         for (struct loss *l = first; l < end && generations >= CHURN_GENERATIONS; l++)
             if (l->grade == LOSS_SUSPECT && !l->is_bulk &&
-                l->born_revision >= first->extent.first_revision)
+                (l < onset_end || l->born_revision >= first->extent.first_revision))
                 l->grade = LOSS_ROUTINE;
     }
 }

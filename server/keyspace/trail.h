@@ -18,8 +18,8 @@ enum {
     TRAIL_STAMP_MS = 16,
     TRAIL_USER_BYTES_MAX = 63, /* a longer name is recorded as empty */
     TRAIL_SAMPLES = 256,
-    TRAIL_SAMPLE_PERIOD = 31, /* a prime, so that clients that take turns are all sampled */
-    TRAIL_RESIZE_WEIGHT = 8,
+    TRAIL_SAMPLE_PERIOD = 47, /* a prime, so that clients that take turns are all sampled */
+    TRAIL_RESIZE_WEIGHT = 12,
 };
 
 /* Applies from its revision until that of the next stamp. */
@@ -33,7 +33,7 @@ struct trail_stamp {
 struct trail {
     int64_t last_deletion;
     struct kv_revision last_overwrite;
-    uint32_t sample_credit;
+    int32_t until_sample;
     uint64_t sample_count; /* both counts include overwritten items */
     uint64_t stamp_count;
     struct trail_stamp newest;
@@ -51,18 +51,20 @@ static inline void trail_stamp(struct trail *t, int64_t revision, uint64_t wall_
                                struct slice user)
 {
     if (wall_ms - t->newest.wall_ms >= TRAIL_STAMP_MS ||
-        !slice_equal(user, slice_of(t->newest.user, t->newest.user_bytes)))
+        ((user.size | t->newest.user_bytes) != 0 &&
+         !slice_equal(user, slice_of(t->newest.user, t->newest.user_bytes))))
         trail_stamp_add(t, revision, wall_ms, user);
 }
 
 /* An overwrite that changes the size by more than a quarter is more likely to be sampled. */
 static inline void trail_sample(struct trail *t, const struct kv_record *record, uint32_t old_bytes)
 {
-    bool is_resized = record->value_bytes - old_bytes + old_bytes / 4 > old_bytes / 2;
     t->last_overwrite = record->mod;
-    t->sample_credit += is_resized ? TRAIL_RESIZE_WEIGHT : 1;
-    if (t->sample_credit >= TRAIL_SAMPLE_PERIOD) {
-        t->sample_credit -= TRAIL_SAMPLE_PERIOD;
+    if (record->value_bytes != old_bytes &&
+        record->value_bytes - old_bytes + old_bytes / 4 > old_bytes / 2)
+        t->until_sample -= TRAIL_RESIZE_WEIGHT - 1;
+    if (--t->until_sample < 0) {
+        t->until_sample += TRAIL_SAMPLE_PERIOD;
         t->samples[t->sample_count++ % TRAIL_SAMPLES] = record->mod;
     }
 }

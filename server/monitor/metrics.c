@@ -111,6 +111,8 @@ static const struct metric metrics[] = {
       "Incidents of the last 24 hours that have been neither undone nor dismissed." },
     { "holdfast_incident_id", GAUGE, AT(incidents.newest_id),
       "The newest open incident, for holdfastctl undo ID (0 if there is none)." },
+    { "holdfast_incident_checks_total", COUNTER, AT(node.incident_steps),
+      "Times that this member, as the leader, examined recent changes for incidents." },
     { "holdfast_incident_skipped_revisions_total", COUNTER, AT(node.incident_skipped),
       "Revisions that incident detection skipped, because it fell behind or could not read them." },
     { "holdfast_alarm_nospace", GAUGE, AT(alarm_nospace),

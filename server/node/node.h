@@ -401,6 +401,7 @@ struct node_counters {
     uint64_t raft_refused;            /* rejected events: no capacity, or invalid messages */
     uint64_t configs_applied;         /* membership changes; a joint one counts twice */
     uint64_t scrub_completed_s;       /* Unix time of the last complete pass; 0: none yet */
+    uint64_t incident_steps;          /* jobs of the detector */
     uint64_t incident_skipped;        /* revisions that the detector could not examine */
     uint64_t store_is_damaged;        /* 1 if node_is_damaged */
     uint64_t members_replaced;        /* by this leader, because they had lost their disks */

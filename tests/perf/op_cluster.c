@@ -4,10 +4,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "server/incident/detector.h"
+#include "server/node/replica/state.h"
 #include "tests/perf/operations.h"
 #include "tests/sim/scenario_run.h"
 
-enum { KEYS = 1000, SETTLE_MS = 5000 };
+enum { KEYS = 1000, SETTLE_MS = 5000, STEP_LEAD_MS = 15, SINGLE_ROUNDS = 100, BATCH_ROUNDS = 40 };
 
 #define HARNESS_FUNCTIONS                                                                \
     "sim_check_turn sim_trace sim_h2_submit sim_h2_fill sim_h2_receive notify_finished " \
@@ -17,6 +19,18 @@ static struct scenario_run scenario_run;
 static uint32_t leader;
 static uint32_t follower;
 static struct prng rng;
+static uint64_t detector_due_ms;
+static uint64_t steps_before_skip; /* of the detector */
+
+static uint64_t detector_steps(void)
+{
+    return node_counters(daemon_node(scenario_host(&scenario_run, leader)->daemon)).incident_steps;
+}
+
+static uint64_t now_ms(void)
+{
+    return io_now_ms(daemon_node(scenario_host(&scenario_run, leader)->daemon)->io);
+}
 
 static const char *key_of(uint32_t number)
 {
@@ -53,11 +67,16 @@ static void cluster_open(void)
             ASSERT(scenario_await(&scenario_run, last)->is_ok);
     }
     ASSERT(scenario_await(&scenario_run, last)->is_ok);
+    put(leader, 0); /* an overwrite, which reveals when the detector's steps are due */
+    while (detector_steps() == 0)
+        scenario_advance(&scenario_run, 1);
+    detector_due_ms = now_ms() + SETTLE_MS + DETECTOR_INTERVAL_MS;
     scenario_advance(&scenario_run, SETTLE_MS); /* finishes the resulting flushes and trims */
 }
 
 static void cluster_close(void)
 {
+    ASSERT(detector_steps() > steps_before_skip);
     ASSERT(scenario_run_close(&scenario_run));
 }
 
@@ -80,19 +99,32 @@ static void prepare(struct scenario_op *(*begin)(uint32_t node), uint32_t node, 
         ops[op_count] = begin(node);
 }
 
+/* All rounds together are shorter than the incident detector's interval. After as many as are
+ * counted, time skips to just before the step that samples their puts. The warm-up has left
+ * enough rounds for that step to fall in one of them. */
+static void puts_prepare(uint32_t node, uint32_t count, uint32_t rounds)
+{
+    static uint32_t round;
+    if (++round == rounds) {
+        scenario_advance(&scenario_run, detector_due_ms - now_ms() - STEP_LEAD_MS);
+        steps_before_skip = detector_steps();
+    }
+    prepare(begin_put, node, count);
+}
+
 static void put_1_at_leader(void)
 {
-    prepare(begin_put, leader, 1);
+    puts_prepare(leader, 1, SINGLE_ROUNDS);
 }
 
 static void put_64_at_leader(void)
 {
-    prepare(begin_put, leader, PERF_BATCH);
+    puts_prepare(leader, PERF_BATCH, BATCH_ROUNDS);
 }
 
 static void put_64_at_follower(void)
 {
-    prepare(begin_put, follower, PERF_BATCH);
+    puts_prepare(follower, PERF_BATCH, BATCH_ROUNDS);
 }
 
 static void get_64_at_leader(void)
@@ -115,7 +147,7 @@ static void run(void)
 
 const struct perf_operation perf_cluster_operations[] = {
     { .name = "cluster-put-1-at-leader",
-      .rounds = 100,
+      .rounds = SINGLE_ROUNDS,
       .ops_per_round = 1,
       .without = HARNESS_FUNCTIONS,
       .open = cluster_open,
@@ -123,7 +155,7 @@ const struct perf_operation perf_cluster_operations[] = {
       .round = run,
       .close = cluster_close },
     { .name = "cluster-put-64-at-leader",
-      .rounds = 40,
+      .rounds = BATCH_ROUNDS,
       .ops_per_round = PERF_BATCH,
       .without = HARNESS_FUNCTIONS,
       .open = cluster_open,
@@ -131,7 +163,7 @@ const struct perf_operation perf_cluster_operations[] = {
       .round = run,
       .close = cluster_close },
     { .name = "cluster-put-64-at-follower",
-      .rounds = 40,
+      .rounds = BATCH_ROUNDS,
       .ops_per_round = PERF_BATCH,
       .without = HARNESS_FUNCTIONS,
       .open = cluster_open,
@@ -139,7 +171,7 @@ const struct perf_operation perf_cluster_operations[] = {
       .round = run,
       .close = cluster_close },
     { .name = "cluster-get-64-at-leader",
-      .rounds = 40,
+      .rounds = BATCH_ROUNDS,
       .ops_per_round = PERF_BATCH,
       .without = HARNESS_FUNCTIONS,
       .open = cluster_open,
@@ -147,7 +179,7 @@ const struct perf_operation perf_cluster_operations[] = {
       .round = run,
       .close = cluster_close },
     { .name = "cluster-get-64-at-follower",
-      .rounds = 40,
+      .rounds = BATCH_ROUNDS,
       .ops_per_round = PERF_BATCH,
       .without = HARNESS_FUNCTIONS,
       .open = cluster_open,

@@ -66,11 +66,12 @@ static void test_background_delete(struct scenario_run *s)
     const struct keyspace_slices slow = { .delete_keys = 4,
                                           .background_keys_min = 1,
                                           .pause_ms = 150 };
+    for (uint32_t n = 0; n < s->sim->options.node_count; n++)
+        scenario_host(s, n)->slices = slow;
     uint32_t leader = start_and_fill(s);
     if (scenario_has_failed(s))
         return;
     struct node *node = daemon_node(scenario_host(s, leader)->daemon);
-    keyspace_set_slices(node_keyspace(node), &slow);
     struct scenario_op *op = scenario_begin_delete(s, leader, "board/", "board0");
     for (int i = 0; i < 5; i++)
         scenario_put(s, leader, "other", "value");

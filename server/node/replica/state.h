@@ -21,7 +21,7 @@ enum {
     NODE_BATCH_BYTES_MAX = 4 << 20,
     NODE_BATCH_ENTRIES_MAX = 4096, /* at most half a window, or a batch might never fit */
     NODE_PATH_BYTES_MAX = 4096,
-    NODE_TURN_HOOKS_MAX = 25,              /* modules per per-turn hook, plus a NULL */
+    NODE_TURN_HOOKS_MAX = 24,              /* modules per per-turn hook, plus a NULL */
     NODE_LINKS_MAX = RAFT_MEMBERS_MAX + 8, /* members, plus some unknown peers */
 };
 

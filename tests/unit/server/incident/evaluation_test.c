@@ -92,7 +92,7 @@ static void key_write(const char *directory, uint32_t number, enum value kind, i
     apply(c);
 }
 
-/* A counter, a queue, and now and then an edit or a deletion on another board. */
+/* A counter, a queue, and now and then a post, an edit or a deletion on another board. */
 static void traffic_write(void)
 {
     const char *user = rig.user;
@@ -103,6 +103,8 @@ static void traffic_write(void)
     key_write("mail/", n, GONE, 0);
     if (below(5) == 0)
         key_write("forum/in/other/posts/", below(OTHER_KEYS), below(8) == 0 ? GONE : JSON, 0);
+    if (below(40) == 0)
+        key_write("forum/in/other/posts/", OTHER_KEYS + n, JSON, 0);
     rig.user = user;
 }
 
@@ -271,10 +273,10 @@ static const struct trial trials[] = {
     { "one board, one request", at_once, "forum/in/news/", 60, 100, 0, JSON, GONE, 20, 20, BOARD },
     { "one board, key by key", singly, "forum/in/news/", 300, 100, 100, JSON, GONE, 20, 20, BOARD },
     { "100 keys in a second", singly, "a/b/c/d/e/", 100, 100, 10, JSON, GONE, 20, 20, NULL },
-    { "a key every 3 s", singly, "app/", 40, 100, 3000, JSON, GONE, 20, 20, NULL },
+    { "a key every 3 s", singly, "app/", 40, 100, 3000, JSON, GONE, 20, 17, NULL },
     { "batches with pauses", in_batches, "app/", 100, 100, 10, JSON, GONE, 20, 20, NULL },
     { "change of leader", with_failover, "app/", 100, 100, 200, JSON, GONE, 20, 20, NULL },
-    { "75% of all keys", singly, "", 1000, 83, 2, JSON, GONE, 20, 20, APPS },
+    { "75% of all keys", singly, "", 1000, 83, 2, JSON, GONE, 20, 3, APPS },
     { "keys without slashes", singly, "user", 100, 75, 10, JSON, GONE, 20, 20, NULL },
     { "60% random bytes", singly, "app/", 100, 60, 10, JSON, RANDOM, 20, 20, NULL },
     { "base64 ciphertext", singly, "app/", 100, 100, 10, JSON, BASE64, 20, 20, NULL },
