@@ -487,17 +487,20 @@ static bool selection_judge(struct burst_search *s, struct span part)
 static void incident_continue(struct burst_search *s, struct incident *i)
 {
     size_t kept = 0;
+    for (size_t n = 0; n < s->window->count; n++)
+        if (s->window->losses[n].extent.first_revision <= i->extent.first_revision)
+            return;
     select_in(s, (struct span){ 0, s->window->count }, &i->extent, LOSS_SUSPECT);
     for (size_t n = 0; n < s->count; n++)
-        if (s->selected[n]->born_revision < i->extent.first_revision &&
-            s->selected[n]->extent.first_revision >= i->extent.first_revision)
+        if (s->selected[n]->born_revision < i->extent.first_revision)
             s->selected[kept++] = s->selected[n];
     s->count = kept;
-    if (kept == 0 || s->selected[0]->extent.first_revision == i->extent.first_revision ||
-        gap_ms(&i->extent, &s->selected[0]->extent) > BURST_RESUME_MS)
+    if (kept == 0 || gap_ms(&i->extent, &s->selected[0]->extent) > BURST_RESUME_MS)
         return;
     select_span(s, runs_join(s, run_around(s, 0, pause_ms(s))));
-    if (burst_selected(s).keys >= RESUMED_KEYS_MIN)
+    select_without_bystanders(s);
+    if (burst_selected(s).keys >= RESUMED_KEYS_MIN &&
+        !is_bystander(s, &i->extent, s->selected[s->count / 2]))
         incident_extend(s, i);
 }
 

@@ -18,6 +18,11 @@ static void read_alarms(struct values *v, const struct machine_alarms *alarms)
     v->disk_low = machine_alarm_is_on(alarms, self, MACHINE_ALARM_DISK);
 }
 
+static void read_incidents(struct values *v, const struct node *node, struct io *io)
+{
+    v->incidents = incidents_open(node_incidents(node), io->ops->wall_ms(io), INCIDENT_WARNING_MS);
+}
+
 static void read_measurements(struct values *v, const struct node *node)
 {
     struct placement_matrix matrix;
@@ -72,9 +77,6 @@ void metrics_values_read(const struct monitor *p, struct values *v)
         .status = node_status(node),
         .spares = node_spares(node)->member_count,
         .node = node_counters(node),
-        .incidents = incidents_open(node_incidents(node),
-                                    p->api->options.io->ops->wall_ms(p->api->options.io),
-                                    INCIDENT_WARNING_MS),
         .grpc = *grpc_server_counters(p->gateway.grpc),
         .usage = grpc_server_usage(p->gateway.grpc),
         .revision = (uint64_t)state->revision,
@@ -112,6 +114,7 @@ void metrics_values_read(const struct monitor *p, struct values *v)
         .log_lines_dropped = log_lines_dropped(),
     };
     v->state_differs = node_trust(node) != NODE_TRUSTED;
+    read_incidents(v, node, p->api->options.io);
     read_alarms(v, node_alarms(node));
     if (p->loop)
         v->loop = *p->loop;
