@@ -376,8 +376,15 @@ static bool is_incident(struct burst_search *s, const struct burst *b, uint32_t 
     uint64_t before, after, lost = b->old_keys;
     struct slice prefix = extent_prefix(&b->extent);
     *ret_jaccard = 1000;
-    if (lost < KEYS_MIN || !keys_count(s, prefix, s->read.revision, &after) ||
-        !is_large_share(lost, after))
+    if (lost < KEYS_MIN)
+        return false;
+    /* Counting passes over tombstones, so the largest deletions exhaust its steps. */
+    if (!keys_count(s, prefix, s->read.revision, &after)) {
+        if (lost < UNCOUNTED_KEYS_MIN)
+            return false;
+        after = 0;
+    }
+    if (!is_large_share(lost, after))
         return false;
     if (s->kind == INCIDENT_OVERWRITES)
         return true;

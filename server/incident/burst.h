@@ -5,7 +5,7 @@
  *
  * Thread:   one at a time; reads the store, so not the event loop.
  * Bounds:   a fixed number of steps for counting keys.
- * Errors:   none. A burst whose prefix cannot be counted is not an incident. */
+ * Errors:   none. A burst whose prefix cannot be counted is an incident only if it is huge. */
 #ifndef SERVER_INCIDENT_BURST_H
 #define SERVER_INCIDENT_BURST_H
 

@@ -350,8 +350,9 @@ Test(incident, slow_measure)
 
 Test(incident, bursts_larger_than_the_window_and_a_step, .fini = world_close)
 {
-    const struct trial t = { .prefix = "big/", .keys = 90000, .percent = 100, .from = NUMBER };
+    const struct trial t = { .prefix = "big/", .keys = 250000, .percent = 100, .from = NUMBER };
     world_open(&t, 1);
+    machine_rig_flush(&rig);
     at_once(&t);
     machine_rig_flush(&rig);
     advance(5000);
