@@ -153,7 +153,7 @@ static const struct api_method methods[] = {
       HOLDFAST(finish_upgrade_), API_ADMIN, API_IGNORES_FENCE,
       .handle = service_operations_finish_upgrade },
     { "/holdfastpb.Operations/Incidents", "/v3/holdfast/incidents",
-      HOLDFAST(incidents_), API_ADMIN, 0, .handle = service_operations_incidents },
+      HOLDFAST(incidents_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_incidents },
     { "/holdfastpb.Operations/LogPosition", NULL,
       HOLDFAST(log_position_), API_ADMIN, API_ROUTINE | API_IGNORES_FENCE,
       .handle = service_operations_log_position },
