@@ -333,6 +333,36 @@ static void select_single_request(struct burst_search *s)
         select_span(s, span);
 }
 
+/* Whether the burst has left the subdirectory of this loss nearly intact. */
+static bool is_bystander(struct burst_search *s, const struct extent *burst, const struct loss *l)
+{
+    uint64_t before, after, lost = 0;
+    struct slice child = group_of(l, burst);
+    if (child.size == burst->prefix_bytes || !keys_count(s, child, s->read.revision, &after))
+        return false;
+    for (size_t i = 0; i < s->count; i++)
+        lost += is_under(s->selected[i], child) ? s->selected[i]->keys : 0;
+    if (s->kind == INCIDENT_DELETIONS && keys_count(s, child, burst->first_revision - 1, &before))
+        lost = min_u64(lost, before - min_u64(after, before));
+    return !is_large_share(2 * lost, after);
+}
+
+/* A wide prefix has ordinary losses too, which must not prolong the burst. Drops those at either
+ * end that are bystanders and out of step with it. */
+static void select_without_bystanders(struct burst_search *s)
+{
+    struct extent burst = burst_selected(s).extent;
+    struct span span = { 0, s->count };
+    uint64_t pace = pace_ms(s);
+    for (size_t i = 1; i < s->count / 2 && is_bystander(s, &burst, s->selected[i - 1]); i++)
+        if (gap_before(s, i) > 2 * pace)
+            span.begin = i;
+    for (size_t i = s->count - 1; i > s->count / 2 && is_bystander(s, &burst, s->selected[i]); i--)
+        if (gap_before(s, i) > 2 * pace)
+            span.end = i;
+    select_span(s, span);
+}
+
 /* ---- whether it is an incident ---- */
 
 static bool is_ongoing(const struct burst_search *s, const struct burst *b)
@@ -346,8 +376,15 @@ static bool is_incident(struct burst_search *s, const struct burst *b, uint32_t 
     uint64_t before, after, lost = b->old_keys;
     struct slice prefix = extent_prefix(&b->extent);
     *ret_jaccard = 1000;
-    if (lost < KEYS_MIN || !keys_count(s, prefix, s->read.revision, &after) ||
-        !is_large_share(lost, after))
+    if (lost < KEYS_MIN)
+        return false;
+    /* Counting passes over tombstones, so the largest deletions exhaust its steps. */
+    if (!keys_count(s, prefix, s->read.revision, &after)) {
+        if (lost < UNCOUNTED_KEYS_MIN)
+            return false;
+        after = 0;
+    }
+    if (!is_large_share(lost, after))
         return false;
     if (s->kind == INCIDENT_OVERWRITES)
         return true;
@@ -436,6 +473,8 @@ static bool selection_judge(struct burst_search *s, struct span part)
     struct burst b = burst_selected(s);
     if (!is_incident(s, &b, &jaccard))
         return false;
+    select_without_bystanders(s);
+    b = burst_selected(s);
     bool is_due = !is_ongoing(s, &b) || b.extent.last_ms >= b.extent.first_ms + REPORT_AFTER_MS;
     select_routine(s, part, &b);
     for (size_t n = 0; n < s->count; n++)
@@ -455,17 +494,20 @@ static bool selection_judge(struct burst_search *s, struct span part)
 static void incident_continue(struct burst_search *s, struct incident *i)
 {
     size_t kept = 0;
+    for (size_t n = 0; n < s->window->count; n++)
+        if (s->window->losses[n].extent.first_revision <= i->extent.first_revision)
+            return;
     select_in(s, (struct span){ 0, s->window->count }, &i->extent, LOSS_SUSPECT);
     for (size_t n = 0; n < s->count; n++)
-        if (s->selected[n]->born_revision < i->extent.first_revision &&
-            s->selected[n]->extent.first_revision >= i->extent.first_revision)
+        if (s->selected[n]->born_revision < i->extent.first_revision)
             s->selected[kept++] = s->selected[n];
     s->count = kept;
-    if (kept == 0 || s->selected[0]->extent.first_revision == i->extent.first_revision ||
-        gap_ms(&i->extent, &s->selected[0]->extent) > BURST_RESUME_MS)
+    if (kept == 0 || gap_ms(&i->extent, &s->selected[0]->extent) > BURST_RESUME_MS)
         return;
     select_span(s, runs_join(s, run_around(s, 0, pause_ms(s))));
-    if (burst_selected(s).keys >= RESUMED_KEYS_MIN)
+    select_without_bystanders(s);
+    if (burst_selected(s).keys >= RESUMED_KEYS_MIN &&
+        !is_bystander(s, &i->extent, s->selected[s->count / 2]))
         incident_extend(s, i);
 }
 
