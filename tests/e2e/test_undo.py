@@ -140,6 +140,17 @@ def test_an_incident_among_edits_by_the_same_user(world, damage):
     assert [incident["state"] for incident in world.undo()["incidents"]] == ["resolved"]
 
 
+def test_a_job_that_strikes_again_is_reported_again(world):
+    keys = world.fill(b"board/")
+    for number in 1, 2, 3:
+        for key in reversed(keys):
+            world.write("job", {key: None})
+        wait_until(lambda: len(world.undo()["incidents"]) == number)
+        assert world.undo(number, "--yes")["keys_restored"] == len(keys)
+        world.live.update(world.expected)
+    world.check(b"board/")
+
+
 def test_writes_during_the_question_are_kept(world):
     keys = world.fill(b"k/", 3)
     words = "--prefix=k/", "--since", world.write("job", dict.fromkeys(keys))

@@ -17,8 +17,9 @@ const Holdfastpb__Incident *incidents_find(const Holdfastpb__IncidentsResponse *
 
 void incidents_print(struct output *o, const Holdfastpb__IncidentsResponse *list);
 
-/* Keeps this user's overwrites under the prefix from being reported for the next minute, or ends
- * that. A failure is ignored: it needs the root role, and costs only a false alarm. */
+/* Tells the detector that the changes under the prefix are neither an incident nor its usual churn,
+ * for the next minute or until it is told otherwise. A failure is ignored, since this needs the
+ * root role. */
 void incidents_announce_revert(struct client *client, struct slice prefix, bool is_running);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/number.h"
+#include "server/incident/similarity.h"
 
 void undo_plan_init(struct undo_plan *p, const struct undo_scope *scope)
 {
@@ -95,6 +96,9 @@ static void edits_spare(struct undo_plan *p)
         for (size_t at = 0; at < c->value.size; at++)
             sum += bits[c->value.data[at]];
         c->is_spared = is_overwrite(c) && sum < DAMAGE_BITS_PER_BYTE * (double)c->value.size;
+        /* Whatever the detector has counted is damage, unless it has replaced damage. */
+        if (c->is_spared && (i == 0 || !slice_equal(c[-1].key, c->key) || c[-1].is_spared))
+            c->is_spared = !similarity_is_destroyed(c->previous, c->value);
     }
 }
 

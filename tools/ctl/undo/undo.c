@@ -170,18 +170,15 @@ static bool confirm(const struct undo *u, struct ctl_error *ret_error)
 static bool keys_write(struct undo *u, struct ctl_error *ret_error)
 {
     struct undo_plan *p = &u->plan;
-    bool ok = true, overwrites = false;
-    for (size_t i = 0; i < p->count; i++) {
+    bool ok = true;
+    for (size_t i = 0; i < p->count; i++)
         p->items[i].is_wanted = outcome_of(p, i) == PENDING;
-        overwrites |= p->items[i].is_wanted && p->items[i].live_revision != 0;
-    }
     for (size_t at = 0; ok && at < p->count; at += KEYS_PER_ANNOUNCEMENT) {
-        if (overwrites)
-            incidents_announce_revert(u->client, p->scope.prefix, true);
+        incidents_announce_revert(u->client, p->scope.prefix, true);
         ok = revert_write(u->client, p->items + at, min_u64(p->count - at, KEYS_PER_ANNOUNCEMENT),
                           ret_error);
     }
-    if (ok && overwrites)
+    if (ok)
         incidents_announce_revert(u->client, p->scope.prefix, false);
     return ok;
 }
