@@ -274,6 +274,15 @@ static void leaderless(void)
     holdfast_watch_close(w);
 }
 
+static void rejected(void)
+{
+    const struct holdfast_lock_options options = { .name = "app/lock" };
+    struct holdfast_lock *lock;
+    IS(OK, holdfast_open(NULL, &h));
+    IS(DENIED, put("k", "1", 0));
+    IS(DENIED, holdfast_lock_acquire(h, &options, HOLDFAST_FOREVER, &lock));
+}
+
 static void frozen(void)
 {
     struct holdfast_watch *w;
@@ -303,8 +312,9 @@ int main(int argc, char **argv)
     static const struct {
         const char *name;
         void (*run)(void);
-    } cases[] = { { "api", api },         { "arguments", arguments },   { "memory", memory },
-                  { "hostile", hostile }, { "leaderless", leaderless }, { "frozen", frozen } };
+    } cases[] = { { "api", api },          { "arguments", arguments },   { "memory", memory },
+                  { "hostile", hostile },  { "leaderless", leaderless }, { "frozen", frozen },
+                  { "rejected", rejected } };
     for (size_t i = 0; argc == 2 && i < sizeof cases / sizeof cases[0]; i++) {
         if (strcmp(argv[1], cases[i].name) == 0) {
             cases[i].run();

@@ -149,6 +149,12 @@ def test_a_hostile_server(user, name):
         server.stop(None)
 
 
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_wrong_tls_settings_are_neither_in_doubt_nor_waited_out(user, scheme):
+    with SecureCluster(1) as cluster:
+        run([user, "rejected"], env={"ETCDCTL_ENDPOINTS": cluster.nodes[0].client_url.replace("https", scheme)})
+
+
 def test_it_passes_over_a_member_without_a_leader(user):
     with Cluster(2, FAST) as broken, Cluster(1) as healthy:
         cut_off, other = broken.start().nodes

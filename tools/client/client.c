@@ -29,7 +29,8 @@ struct client {
     struct client_h2 *h2; /* to the current endpoint, or NULL */
     uint32_t backoff_ms;  /* pause before the next round over the endpoints */
     size_t round;         /* how often all endpoints have failed during this call */
-    const char *user;     /* NULL: none; borrowed, like the password */
+    bool was_rejected;
+    const char *user; /* NULL: none; borrowed, like the password */
     const char *password;
     char *token; /* owned; NULL: no token */
 };
@@ -309,6 +310,21 @@ static bool call_may_retry(const struct client_method *method,
     return method->reads_only || !result->reached_server;
 }
 
+/* OpenSSL's words for a certificate that either side did not accept, and ours for plaintext. */
+static bool is_tls_rejection(const struct client_h2_result *result)
+{
+    static const char *const words[] = { "certificate", "unknown ca", " mismatch", "requires TLS" };
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+        if (result->error.code == GRPC_UNAVAILABLE && strstr(result->error.message, words[i]))
+            return !result->from_server;
+    return false;
+}
+
+bool client_was_rejected(const struct client *c)
+{
+    return c->was_rejected;
+}
+
 /* Makes one attempt to connect and call. */
 static void client_attempt(struct client *c, const struct client_method *method,
                            struct slice request, uint64_t deadline_ms,
@@ -345,6 +361,9 @@ static bool client_call_packed(struct client *c, const struct client_method *met
     struct client_error cause = { .message = "" };
     for (size_t failures = 0;; failures++) {
         client_attempt(c, method, request, deadline_ms, ret_result);
+        if (c->round == 0 || ret_result->from_server ||
+            (ret_result->reached_server && !method->reads_only))
+            c->was_rejected = (failures == 0 || c->was_rejected) && is_tls_rejection(ret_result);
         if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED && !ret_result->from_server)
             client_disconnect(c); /* the server may hang, which the next connection will show */
         /* A timeout of the last attempt says nothing about the real problem, so report the earlier

@@ -74,6 +74,10 @@ void client_close(struct client *c); /* accepts NULL */
 bool client_login(struct client *c, const char *user, const char *password,
                   struct client_error *ret_error) MUST_USE;
 
+/* Returns whether the last call failed because TLS rejected its connections. It then had no effect,
+ * and waiting will not help. */
+bool client_was_rejected(const struct client *c);
+
 /* Adopts another client's credentials and token, without a call. Returns false if out of memory. */
 bool client_copy_login(struct client *c, const struct client *from) MUST_USE;
 

@@ -42,6 +42,7 @@ enum holdfast_status status_of(const struct client_error *error)
         { ETCD_E_COMPACTED, HOLDFAST_COMPACTED },
         { ETCD_E_LEASE_NOT_FOUND, HOLDFAST_LOST },
         { ETCD_E_AUTH_FAILED, HOLDFAST_DENIED },
+        { ETCD_E_NO_PASSWORD_USER, HOLDFAST_DENIED },
         { ETCD_E_USER_EMPTY, HOLDFAST_DENIED },
         { ETCD_E_PERMISSION_DENIED, HOLDFAST_DENIED },
         { ETCD_E_TOO_MANY_REQUESTS, HOLDFAST_UNAVAILABLE },
@@ -87,6 +88,8 @@ enum holdfast_status connection_call(struct holdfast *h, const struct client_met
         enum holdfast_status status = fail(h, status_of(&error), error.message);
         if (status == HOLDFAST_UNAVAILABLE)
             client_skip_endpoint(h->client);
+        if (client_was_rejected(h->client))
+            return HOLDFAST_DENIED;
         if (!may_retry || status != HOLDFAST_UNAVAILABLE || error.is_unsent)
             return is_repeatable || had_no_effect(&error) ? status : HOLDFAST_IN_DOUBT;
     }
@@ -128,9 +131,10 @@ static enum holdfast_status open_with(struct holdfast *h, const struct holdfast_
     if (client_open(&h->client, &h->options, &h->error) &&
         (user[0] == '\0' || client_login(h->client, user, password, &h->error)))
         return HOLDFAST_OK;
+    bool was_rejected = h->client && client_was_rejected(h->client);
     client_close(h->client);
     h->client = NULL;
-    return status_of(&h->error);
+    return was_rejected ? HOLDFAST_DENIED : status_of(&h->error);
 }
 
 static enum holdfast_status open_from_environment(struct holdfast *h)

@@ -27,7 +27,7 @@ enum holdfast_status {
     HOLDFAST_TIMEOUT,     /* the wait for an event or a lock has ended without one */
     HOLDFAST_COMPACTED,   /* the revision is no longer available */
     HOLDFAST_LOST,        /* the lease has expired or was revoked */
-    HOLDFAST_DENIED,      /* wrong credentials, or no permission */
+    HOLDFAST_DENIED,      /* wrong credentials or certificates, or no permission */
     HOLDFAST_INVALID,     /* a bad argument */
     HOLDFAST_FAILED       /* anything else, such as a lack of memory or a malformed response */
 };

@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import time
+import warnings
 from typing import NamedTuple
 
 import requests
@@ -48,7 +49,7 @@ def end_of(prefix):
 
 def connect():
     """Returns a client that is configured by etcdctl's environment variables."""
-    return Client(os.environ["ETCDCTL_ENDPOINTS"].split(","), os.getenv("ETCDCTL_USER"),
+    return Client(os.getenv("ETCDCTL_ENDPOINTS", "127.0.0.1:2379").split(","), os.getenv("ETCDCTL_USER"),
                   ca_cert=os.getenv("ETCDCTL_CACERT"), cert_cert=os.getenv("ETCDCTL_CERT"),
                   cert_key=os.getenv("ETCDCTL_KEY"))
 
@@ -89,6 +90,8 @@ class Client(Etcd3Client):
                     raise Etcd3Exception(error, error)
             except requests.RequestException as failure:
                 error = str(failure)
+                if "CERTIFICATE" in error:  # rarely passes by itself, but another member's may be valid
+                    warnings.warn(error)
             if time.monotonic() > deadline:
                 raise ConnectionFailedError(error, error)
             if self.url == url:  # unless another thread has already failed over
