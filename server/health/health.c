@@ -36,6 +36,7 @@ static void headline_with_quorum(struct health *h)
 {
     const struct health_loss *fatal = h->voters > 1 ? first_fatal_loss(h) : NULL;
     const struct health_finding *alarm = finding_of(h, "alarms", HEALTH_FAILED);
+    const struct health_finding *warning = finding_of(h, "alarms", HEALTH_WARNING);
     uint32_t refusing = health_in_state(h, HEALTH_STATE_REFUSING);
     size_t spare = h->healthy_voters > h->quorum_size ? h->healthy_voters - h->quorum_size : 1;
     if (h->outage)
@@ -55,6 +56,8 @@ static void headline_with_quorum(struct health *h)
         headline_set(h, HEALTH_WARNING, "Degraded: the backup needs attention");
     else if (finding_of(h, "standbys", HEALTH_WARNING))
         headline_set(h, HEALTH_WARNING, "Degraded: a standby needs attention");
+    else if (warning)
+        headline_set(h, HEALTH_WARNING, "Available: %s", warning->message);
     else if (h->voters == 1)
         headline_set(h, HEALTH_OK, "Single member: no fault tolerance");
     else if (h->healthy_voters < h->voters)
