@@ -4,12 +4,13 @@ import base64
 import contextlib
 import json
 import random
+import re
 import subprocess
 
 import pytest
 
 from harness.backup import wait_archived
-from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, wait_until
+from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, run, wait_until
 from harness.faults import FAST
 from harness.rpc import Client, pb, prefix_end, txn
 
@@ -110,7 +111,7 @@ def test_random_changes_of_one_user(tmp_path):
             keys = world.fill(prefix, r.choice([3, 40, 250]))
             first = world.write("job", {keys[0]: None})
             for _ in range(r.choice([5, 200])):
-                existing = [key for key in keys if world.live[key] is not None]
+                existing = [key for key in keys if world.expected[key] is not None]  # the job may recreate its victims
                 victims = r.sample(existing, min(len(existing), r.choice([1, 1, 1, 30])))
                 world.write("job", {key: r.choice([*DAMAGE.values(), lambda _: world.text()])(r) for key in victims})
                 world.write("app", {r.choice(keys): r.choice([None, world.text(), world.text()])})
@@ -138,6 +139,38 @@ def test_an_incident_among_edits_by_the_same_user(world, damage):
     assert {"key": base64.b64encode(keys[0]).decode(), "reason": "changed since"} in result["left_alone"]
     assert world.undo(1, "--yes")["keys_restored"] == 0
     assert [incident["state"] for incident in world.undo()["incidents"]] == ["resolved"]
+
+
+def test_tokens_and_locks_among_an_incident_are_left_alone(world):
+    r = world.random
+    keys = world.fill(b"users/")
+    world.write("app", {b"users/token": base64.b64encode(r.randbytes(60))})
+    for i, key in enumerate(keys):
+        world.write("job", {key: DAMAGE["base64"](r) if i % 2 else None})
+        if i == 50:
+            world.write("app", {b"users/token": base64.b64encode(r.randbytes(60)), b"users/lock": b"held"})
+            world.write("app", {b"users/lock": None})
+    wait_until(lambda: world.undo()["incidents"])
+    result = world.undo(1, "--yes")
+    assert (result["keys_edited"], result["keys_temporary"]) == (1, 1)
+    world.check(b"users/")
+
+
+@pytest.mark.parametrize("has_users", [False, True])
+def test_losses_beside_an_incident_are_reported_with_their_remedy(tmp_path, has_users):
+    with world_of(f"file://{tmp_path}") as world:
+        if has_users:
+            world.enable_auth()
+        orders, others = world.fill(b"shop/orders/"), world.fill(b"shop/it's $(false)/", 1000)
+        for changes in {others[0]: None}, *({key: None} for key in orders), {others[500]: b""}:
+            world.write("job", changes)
+        wait_until(lambda: world.undo()["incidents"])
+        done = holdfastctl(world.cluster.endpoints, *world.command(1, "--yes", *["--by=job"] * has_users), check=False)
+        assert done.returncode == has_users and b" 2 more keys" in done.stderr
+        remedy = re.search("too: holdfastctl undo (.*)", done.stdout.decode())[1]
+        run(["bash", "-c", f'"$@" {remedy}', "-", HOLDFASTCTL, "--endpoints", world.cluster.endpoints, *world.command("--yes")])
+        world.check(b"shop/")
+        assert world.undo(1, "--yes")["keys_nearby"] == 0
 
 
 def test_a_job_that_strikes_again_is_reported_again(world):
@@ -196,5 +229,6 @@ def test_mistakes(world):
     for words, message in [("--prefix=k/ --since=1", "no key was deleted"), ("--since=1", "both --prefix and --since"),
                            ("--prefix=k/ --since=1 --by=job", "--by needs --repository"), ("7", "no incident 7"),
                            ("k/", "ID of an incident"), ("7 --prefix=k/", "name one incident"),
-                           ("--prefix=k/ --since=2020-01-01T00:00", "or a revision")]:
+                           ("--prefix=k/ --since=2020-01-01T00:00", "or a revision"),
+                           ("--prefix=k/ --since=1405", "in the future"), ("--prefix=k/ --since=2099-01-01T00:00", "future")]:
         assert message in world.error(*words.split())

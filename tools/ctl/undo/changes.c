@@ -39,12 +39,10 @@ static bool response_read(struct undo_plan *p, const Etcdserverpb__WatchResponse
         if (kv == NULL)
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "the server's response is incomplete");
         revision = kv->mod_revision;
-        struct undo_change change = { .key = slice_of_pb(kv->key),
-                                      .revision = revision,
-                                      .is_deletion = kv->version == 0,
-                                      .is_bad = undo_scope_has(&p->scope, revision, kv->version,
-                                                               (struct slice){ 0 }),
-                                      .value = slice_of_pb(kv->value) };
+        struct undo_change change =
+            undo_change_classify(&p->scope, revision, kv->version, (struct slice){ 0 });
+        change.key = slice_of_pb(kv->key);
+        change.value = slice_of_pb(kv->value);
         if (change.is_bad && previous == NULL)
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", compacted);
         if (change.is_bad) {
@@ -150,7 +148,8 @@ static bool period_estimate(const struct ctl *ctl, struct undo_period period,
     if (!has_start || !has_end)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "without --repository, times are known only for the last hour, and since "
-                        "this member started: give a later time, or a revision");
+                        "this member started: give a later time, or a revision, such as the "
+                        "mod_revision that `get -w json` shows for a key written just before");
     fputs("Warning: without --repository, the period may be up to 10 s longer at each end\n",
           ctl->errors);
     return true;
@@ -167,12 +166,10 @@ static bool on_change(void *owner, const struct kv_record *record, const struct 
 {
     struct listener *l = owner;
     const struct undo_scope *scope = &l->plan->scope;
-    const struct undo_change change = { .key = record->key,
-                                        .revision = record->mod.main,
-                                        .is_deletion = record->tombstone,
-                                        .is_bad = undo_scope_has(scope, record->mod.main,
-                                                                 record->version, entry->user),
-                                        .value = record->value };
+    struct undo_change change =
+        undo_change_classify(scope, record->mod.main, record->version, entry->user);
+    change.key = record->key;
+    change.value = record->value;
     l->is_full = slice_has_prefix(record->key, scope->prefix) && !undo_plan_add(l->plan, change);
     return !l->is_full;
 }
@@ -289,6 +286,11 @@ bool undo_changes_read(struct ctl *ctl, struct client *client, struct undo_perio
     bool has_time = period.since_ms != 0 || period.until_ms != 0;
     if (!revert_cluster_read(client, &cluster, ret_error))
         return false;
+    if (p->scope.first_revision > cluster.revision || period.since_ms > source_now_ms())
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--since is in the future: check the date and time zone, or give a "
+                        "revision up to %" PRId64,
+                        cluster.revision);
     if (p->scope.last_revision > cluster.revision)
         p->scope.last_revision = cluster.revision;
     if (p->scope.user.size > 0 || (has_time && undo_has_archive(ctl)))

@@ -19,7 +19,8 @@ Holdfastpb__IncidentsResponse *incidents_get(struct client *client, uint64_t res
     ctl_error_of_call(&why, ret_error);
     if (why.code == GRPC_PERMISSION_DENIED)
         error_append(&ret_error->cause, ": incidents need the root role, but `undo --prefix P "
-                                        "--since T` needs only access to the keys");
+                                        "--since T` needs only access to the keys. ETCDCTL_CERT "
+                                        "and ETCDCTL_USER take precedence over the context");
     return NULL;
 }
 

@@ -21,12 +21,18 @@ void undo_plan_done(struct undo_plan *p)
     free(p->keys);
 }
 
-bool undo_scope_has(const struct undo_scope *scope, int64_t revision, int64_t version,
-                    struct slice user)
+struct undo_change undo_change_classify(const struct undo_scope *scope, int64_t revision,
+                                        int64_t version, struct slice user)
 {
-    return revision >= scope->first_revision && revision <= scope->last_revision &&
-           (version == 0 ? scope->has_deletions : version > 1 && scope->has_overwrites) &&
-           (scope->user.size == 0 || slice_equal(user, scope->user));
+    bool matches = revision >= scope->first_revision && revision <= scope->last_revision &&
+                   (scope->user.size == 0 || slice_equal(user, scope->user));
+    return (struct undo_change){
+        .revision = revision,
+        .is_deletion = version == 0,
+        .is_creation = matches && version == 1,
+        .is_bad =
+            matches && (version == 0 ? scope->has_deletions : version > 1 && scope->has_overwrites),
+    };
 }
 
 bool undo_plan_add(struct undo_plan *p, struct undo_change c)
@@ -86,19 +92,28 @@ static void evidence_compute(const struct undo_plan *p, double ret_bits[BYTE_VAL
     }
 }
 
+static bool resembles_damage(const double bits[BYTE_VALUES], struct slice value)
+{
+    double sum = 0;
+    for (size_t at = 0; at < value.size; at++)
+        sum += bits[value.data[at]];
+    return sum >= DAMAGE_BITS_PER_BYTE * (double)value.size;
+}
+
 static void edits_spare(struct undo_plan *p)
 {
     double bits[BYTE_VALUES];
     evidence_compute(p, bits);
     for (size_t i = 0; i < p->change_count; i++) {
         struct undo_change *c = &p->changes[i];
-        double sum = 0;
-        for (size_t at = 0; at < c->value.size; at++)
-            sum += bits[c->value.data[at]];
-        c->is_spared = is_overwrite(c) && sum < DAMAGE_BITS_PER_BYTE * (double)c->value.size;
-        /* Whatever the detector has counted is damage, unless it has replaced damage. */
-        if (c->is_spared && (i == 0 || !slice_equal(c[-1].key, c->key) || c[-1].is_spared))
-            c->is_spared = !similarity_is_destroyed(c->previous, c->value);
+        if (!is_overwrite(c))
+            continue;
+        c->is_spared = !resembles_damage(bits, c->value);
+        if (i > 0 && slice_equal(c[-1].key, c->key) && c[-1].is_bad && !c[-1].is_spared)
+            continue; /* it has replaced damage, so its predecessor says nothing */
+        /* Tokens and counters may have resembled the damage all along. */
+        c->is_spared |= c->previous.size > 0 && resembles_damage(bits, c->previous);
+        c->is_spared &= !similarity_is_destroyed(c->previous, c->value);
     }
 }
 
@@ -121,12 +136,15 @@ static void key_judge(struct undo_plan *p, const struct undo_change *changes, si
 {
     struct revert_item item = { .key = changes->key };
     struct undo_key key = { 0 };
-    bool is_listed = false, is_damaged = false;
+    bool is_listed = false, is_damaged = false, is_in_run = false;
     for (const struct undo_change *c = changes; c < changes + count; c++) {
-        if (is_reverted(c)) {
-            if (c == changes || !is_reverted(c - 1))
-                item.value = c->previous;
-            key = (struct undo_key){ UNDO_REVERT, c->is_deletion ? 0 : c->revision };
+        if (is_reverted(c) && !is_in_run) {
+            item.value = c->previous;
+            key.first_revision = c->revision;
+        }
+        is_in_run = is_reverted(c) || (is_in_run && c->is_creation && p->scope.has_recreations);
+        if (is_in_run) {
+            key = (struct undo_key){ UNDO_REVERT, key.first_revision, c->revision, c->is_deletion };
             is_damaged = true;
         } else if (is_damaged) {
             key.verdict = UNDO_CHANGED_SINCE;
@@ -136,6 +154,9 @@ static void key_judge(struct undo_plan *p, const struct undo_change *changes, si
         }
         is_listed |= c->is_bad;
     }
+    if (key.is_deleted && changes->is_creation && p->scope.temporary_revision != 0 &&
+        changes->revision >= p->scope.temporary_revision)
+        key.verdict = UNDO_TEMPORARY;
     p->items[p->count] = item;
     p->keys[p->count] = key;
     p->count += is_listed;

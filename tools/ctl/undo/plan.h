@@ -1,8 +1,8 @@
 /* plan.h: decides which value each key returns to, given the changes under a prefix.
  *
  * A key gets the value that it had before its last unbroken run of bad changes, so a good write
- * between two bad ones is what comes back. Creations are never bad, and neither are changes to
- * leased keys, which would return without their lease.
+ * between two bad ones is what comes back. New keys stay, and so do changes to leased keys,
+ * which would return without their lease.
  *
  * Owner:    the caller (embedded). Changes are copied, and the result points into those copies.
  * Thread:   one at a time; no I/O.
@@ -24,15 +24,20 @@ struct undo_scope {
     struct slice user; /* empty: anyone */
     bool has_deletions;
     bool has_overwrites;
+    bool has_recreations; /* a key that the user deleted and created again counts as overwritten */
     /* The bad overwrites look different from the old values, so those that do not are good ones. */
     bool spares_edits;
+    /* A key that the user first created at or after this revision, and then deleted, is temporary,
+     * like a lock. 0: none is. */
+    int64_t temporary_revision;
 };
 
 struct undo_change {
     struct slice key;
     int64_t revision;
     bool is_deletion;
-    bool is_bad; /* as of undo_scope_has. The other fields matter only if it is set */
+    bool is_creation; /* by the scope's user, within its revisions */
+    bool is_bad;      /* the remaining fields matter only if it is set */
     struct slice value;
     struct slice previous;
     bool had_lease;
@@ -44,11 +49,14 @@ enum undo_verdict {
     UNDO_CHANGED_SINCE,
     UNDO_SPARED, /* see spares_edits */
     UNDO_LEASED,
+    UNDO_TEMPORARY,
 };
 
 struct undo_key {
     enum undo_verdict verdict;
-    int64_t bad_revision; /* of the key after its last bad change; 0: that deleted it */
+    int64_t first_revision; /* of its last run of bad changes, like the next */
+    int64_t last_revision;
+    bool is_deleted; /* by that run */
 };
 
 struct undo_plan {
@@ -67,9 +75,10 @@ struct undo_plan {
 void undo_plan_init(struct undo_plan *p, const struct undo_scope *scope);
 void undo_plan_done(struct undo_plan *p);
 
-/* `version` is the key's after the change: 0 for a deletion, and 1 for a creation. */
-bool undo_scope_has(const struct undo_scope *scope, int64_t revision, int64_t version,
-                    struct slice user);
+/* Returns a change without key and values. `version` is the key's after the change: 0 for a
+ * deletion, and 1 for a creation. */
+struct undo_change undo_change_classify(const struct undo_scope *scope, int64_t revision,
+                                        int64_t version, struct slice user);
 
 /* Add every change under the prefix from the first revision on, good or bad, in any order. */
 bool undo_plan_add(struct undo_plan *p, struct undo_change change) MUST_USE;

@@ -28,6 +28,8 @@ enum {
     KEYS_PER_ANNOUNCEMENT = 5000,
     ONGOING_MS_MAX = 60000,
     ONGOING_POLL_MS = 250,
+    NEARBY_MS = 60000,
+    NEARBY_REVISIONS = 1000, /* the same margin where times are not known */
 };
 
 struct undo {
@@ -38,7 +40,7 @@ struct undo {
 
 /* ---- the state of each key ---- */
 
-enum outcome { PENDING, RESTORED, SAME, CHANGED_SINCE, SPARED, LEASED, OUTCOMES };
+enum outcome { PENDING, RESTORED, SAME, CHANGED_SINCE, SPARED, LEASED, TEMPORARY, OUTCOMES };
 
 static const struct {
     const char *field;
@@ -50,22 +52,28 @@ static const struct {
     [CHANGED_SINCE] = { "keys_changed_since", "changed since" },
     [SPARED] = { "keys_edited", "looks like an ordinary edit" },
     [LEASED] = { "keys_leased", "had a lease" },
+    [TEMPORARY] = { "keys_temporary", "created during the incident" },
 };
 
 /* As of the last revert_read. A restored key that has vanished is missing again. */
 static enum outcome outcome_of(const struct undo_plan *p, size_t i)
 {
+    static const enum outcome left_alone[] = {
+        [UNDO_CHANGED_SINCE] = CHANGED_SINCE,
+        [UNDO_SPARED] = SPARED,
+        [UNDO_LEASED] = LEASED,
+        [UNDO_TEMPORARY] = TEMPORARY,
+    };
     const struct revert_item *item = &p->items[i];
     const struct undo_key *key = &p->keys[i];
     if (item->is_same)
         return item->put_revision != 0 ? RESTORED : SAME;
     if (key->verdict != UNDO_REVERT)
-        return key->verdict == UNDO_LEASED   ? LEASED
-               : key->verdict == UNDO_SPARED ? SPARED
-                                             : CHANGED_SINCE;
+        return left_alone[key->verdict];
     if (item->put_revision != 0)
         return item->live_revision > item->put_revision ? CHANGED_SINCE : PENDING;
-    return item->live_revision == key->bad_revision ? PENDING : CHANGED_SINCE;
+    return item->live_revision == (key->is_deleted ? 0 : key->last_revision) ? PENDING
+                                                                             : CHANGED_SINCE;
 }
 
 static size_t outcome_count(const struct undo_plan *p, enum outcome outcome)
@@ -93,16 +101,41 @@ static void key_print(FILE *out, const char *label, struct slice key, const char
     fprintf(out, " (%s)\n", remark);
 }
 
+/* If there are too many, shows keys from the whole range, so that an unexpected directory stands
+ * out. */
 static void pending_print(const struct undo *u, const char *label, size_t shown_max)
 {
     const struct undo_plan *p = &u->plan;
-    size_t count = 0;
-    for (size_t i = 0; i < p->count; i++)
-        if (outcome_of(p, i) == PENDING && count++ < shown_max)
+    size_t count = outcome_count(p, PENDING), shown = min_u64(count, shown_max);
+    for (size_t i = 0, n = 0; i < p->count; i++)
+        if (outcome_of(p, i) == PENDING && n++ * shown % count < shown)
             key_print(u->ctl->out, label, p->items[i].key,
                       p->items[i].live_revision == 0 ? "deleted" : "overwritten");
-    if (count > shown_max)
-        fprintf(u->ctl->out, "          and %zu more, which --dry-run lists\n", count - shown_max);
+    if (count > shown)
+        fprintf(u->ctl->out, "          and %zu more, which --dry-run lists\n", count - shown);
+}
+
+/* Key names come from clients, and the operator will paste this into a shell. */
+static void word_print(FILE *out, struct slice word)
+{
+    fputs("$'", out);
+    for (size_t i = 0; i < word.size; i++) {
+        uint8_t c = word.data[i];
+        fprintf(out, c < ' ' || c > '~' || c == '\'' || c == '\\' ? "\\x%02x" : "%c", c);
+    }
+    fputc('\'', out);
+}
+
+static void command_print(FILE *out, const struct undo_scope *s)
+{
+    fputs("          To undo those too: holdfastctl undo --prefix ", out);
+    word_print(out, s->prefix);
+    fprintf(out, " --since %" PRId64 " --until %" PRId64, s->first_revision, s->last_revision);
+    if (s->user.size > 0) {
+        fputs(" --by ", out);
+        word_print(out, s->user);
+    }
+    fputc('\n', out);
 }
 
 static void scope_print(const struct undo *u)
@@ -111,7 +144,7 @@ static void scope_print(const struct undo *u)
     FILE *out = u->ctl->out;
     fputs("Changes   under \"", out);
     text_print_safe(out, s->prefix);
-    fputs(s->user.size > 0 ? "\" by " : "\"", out);
+    fputs(s->user.size > 0 ? "\" by " : "\" by any user", out);
     text_print_safe(out, s->user);
     fprintf(out, ", --since %" PRId64 " --until %" PRId64 "\n", s->first_revision,
             s->last_revision);
@@ -141,9 +174,8 @@ static void result_print(const struct undo *u, bool is_dry)
     output_close(o);
     for (enum outcome outcome = 0; outcome < OUTCOMES; outcome++)
         output_uint(o, outcomes[outcome].field, outcome_count(p, outcome));
-    if (outcome_count(p, SPARED) > 0)
-        output_line(o,
-                    "          To undo those edits too, use --prefix with the revisions above.\n");
+    if (outcome_count(p, SPARED) + outcome_count(p, TEMPORARY) > 0)
+        command_print(u->ctl->out, &p->scope);
     output_line(o, "%s %zu of %zu keys\n", is_dry ? "Would put" : "Restored ",
                 outcome_count(p, is_dry ? PENDING : RESTORED), p->count);
     if (outcome_count(p, SAME) > 0)
@@ -220,6 +252,99 @@ static bool scope_undo(struct undo *u, const struct undo_scope *scope, struct un
     return ok;
 }
 
+/* ---- around an incident ----
+ *
+ * The detector sees only the dense part of a job's work. The same job may have begun with a few
+ * keys, or have touched a small part of another prefix. */
+
+static struct slice top_directory(struct slice prefix)
+{
+    size_t size = min_u64(prefix.size, 2); /* skips a leading slash */
+    while (size < prefix.size && prefix.data[size - 1] != '/')
+        size++;
+    return slice_of(prefix.data, size);
+}
+
+/* Returns the narrowest scope that has all pending keys. There must be one. */
+static struct undo_scope pending_scope(const struct undo_plan *p)
+{
+    struct undo_scope s = { .user = p->scope.user, .first_revision = INT64_MAX };
+    for (size_t i = 0; i < p->count; i++) {
+        if (outcome_of(p, i) != PENDING)
+            continue;
+        if (s.last_revision == 0)
+            s.prefix = p->items[i].key;
+        while (!slice_has_prefix(p->items[i].key, s.prefix))
+            s.prefix.size--;
+        if (p->keys[i].first_revision < s.first_revision)
+            s.first_revision = p->keys[i].first_revision;
+        if (p->keys[i].last_revision > s.last_revision)
+            s.last_revision = p->keys[i].last_revision;
+    }
+    return s;
+}
+
+/* Initializes the plan, also on failure. */
+static bool nearby_read(struct undo *u, const Holdfastpb__Incident *i, struct undo_scope scope,
+                        bool looks_back, struct ctl_error *ret_error)
+{
+    struct undo_period period = { 0 };
+    scope.has_deletions = scope.has_overwrites = true;
+    if (scope.user.size > 0) {
+        scope.prefix.size = 0;
+        scope.last_revision = INT64_MAX;
+        period.since_ms = looks_back ? i->first_ms - NEARBY_MS : 0;
+        /* A later time must have been archived before it can be looked up. */
+        period.until_ms = i->last_ms + 2 * NEARBY_MS < source_now_ms() ? i->last_ms + NEARBY_MS : 0;
+    } else {
+        scope.prefix = top_directory(scope.prefix);
+        scope.last_revision += NEARBY_REVISIONS;
+        if (looks_back)
+            scope.first_revision -=
+                (int64_t)min_u64(NEARBY_REVISIONS, (uint64_t)i->first_revision - 1);
+    }
+    undo_plan_init(&u->plan, &scope);
+    return undo_changes_read(u->ctl, u->client, period, &u->plan, ret_error) &&
+           plan_refresh(u, ret_error);
+}
+
+/* Lists the keys that are still lost. Without a user, they may be anybody's ordinary deletions. */
+static bool nearby_check(struct undo *u, const Holdfastpb__Incident *i,
+                         const struct undo_scope *scope, struct ctl_error *ret_error)
+{
+    bool ok = nearby_read(u, i, *scope, true, ret_error);
+    if (!ok) {
+        fputs("Warning: the changes just before the incident cannot be read, so it may have begun "
+              "earlier\n",
+              u->ctl->errors);
+        undo_plan_done(&u->plan);
+        ok = nearby_read(u, i, *scope, false, ret_error);
+    }
+    size_t count = ok ? outcome_count(&u->plan, PENDING) : 0;
+    output_uint(u->ctl->result, "keys_nearby", count);
+    if (count > 0) {
+        const struct undo_scope rest = pending_scope(&u->plan);
+        pending_print(u, "Nearby", KEYS_SHOWN);
+        command_print(u->ctl->out, &rest);
+        if (scope->user.size == 0)
+            fprintf(
+                u->ctl->errors,
+                "Warning: %zu more keys were deleted or overwritten around the incident, and have "
+                "not been restored\n",
+                count);
+        else
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "the same user deleted or overwrote %zu more keys around the incident",
+                          count);
+    }
+    undo_plan_done(&u->plan);
+    return ok ||
+           error_append(&ret_error->cause,
+                        "\nThe incident's own keys are back. Once nothing else is missing, close "
+                        "it with `undo %" PRIu64 " --dismiss`.",
+                        i->id);
+}
+
 /* ---- an incident ---- */
 
 /* Replaces *list, into which the result points. */
@@ -259,7 +384,7 @@ static bool incident_undo(struct undo *u, uint64_t id, Holdfastpb__IncidentsResp
     const Holdfastpb__Incident *i = incident_await(u, id, list, ret_error);
     if (i == NULL)
         return false;
-    const struct undo_scope scope = {
+    struct undo_scope scope = {
         .prefix = slice_of_pb(i->prefix),
         .first_revision = i->first_revision,
         .last_revision = i->last_revision,
@@ -267,12 +392,18 @@ static bool incident_undo(struct undo *u, uint64_t id, Holdfastpb__IncidentsResp
         .has_deletions = i->has_deletions,
         .has_overwrites = i->has_overwrites,
         .spares_edits = true,
+        .temporary_revision = i->first_revision,
     };
-    if (scope.user.size != strlen(i->user))
+    if (ctl_flag_slice(&u->ctl->args, &by_flag).size > 0)
+        scope.user = ctl_flag_slice(&u->ctl->args, &by_flag);
+    else if (scope.user.size != strlen(i->user))
         fputs("Warning: only the archive records users, so this includes such changes by other "
               "users\n",
               u->ctl->errors);
     if (!scope_undo(u, &scope, (struct undo_period){ 0 }, ret_error))
+        return false;
+    if (!ctl_flag_bool(&u->ctl->args, &restore_dry_run_flag) &&
+        !nearby_check(u, i, &scope, ret_error))
         return false;
     i = incident_get(u, id, false, list, ret_error);
     return i && (i->last_revision == scope.last_revision ||
@@ -333,9 +464,7 @@ static bool flags_run(struct undo *u, struct ctl_error *ret_error)
         (scope.first_revision == 0 && period.since_ms == 0))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "without an incident, undo needs both --prefix and --since");
-    if (scope.user.size > 0 && !undo_has_archive(u->ctl))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "--by needs --repository, because only the archive records users");
+    scope.has_recreations = scope.user.size > 0;
     return scope_undo(u, &scope, period, ret_error);
 }
 
@@ -343,8 +472,11 @@ static bool dispatch(struct undo *u, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &u->ctl->args;
     bool has_scope = ctl_flag_is_given(args, &prefix_flag) ||
-                     ctl_flag_is_given(args, &since_flag) || ctl_flag_is_given(args, &until_flag) ||
-                     ctl_flag_is_given(args, &by_flag);
+                     ctl_flag_is_given(args, &since_flag) || ctl_flag_is_given(args, &until_flag);
+    bool has_user = ctl_flag_slice(args, &by_flag).size > 0;
+    if (has_user && !undo_has_archive(u->ctl))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--by needs --repository, because only the archive records users");
     if (args->argument_count == 1 && !has_scope)
         return incident_run(u, ret_error);
     if (args->argument_count > 0 || ctl_flag_bool(args, &dismiss_flag) ||
@@ -352,7 +484,7 @@ static bool dispatch(struct undo *u, struct ctl_error *ret_error)
         return ctl_fail(
             ret_error, CTL_EXIT_BAD_ARGS,
             "name one incident, or else describe the changes with --prefix and --since");
-    if (has_scope)
+    if (has_scope || has_user)
         return flags_run(u, ret_error);
     Holdfastpb__IncidentsResponse *list = incidents_get(u->client, 0, ret_error);
     if (list == NULL)
