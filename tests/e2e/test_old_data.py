@@ -1,17 +1,23 @@
-"""The data directories that save_data.py saved still open, with all their contents."""
+"""What save_data.py has saved can still be read, with all its contents."""
 
+import glob
 import os
+import pathlib
 import shutil
 import tarfile
 import tempfile
 import types
 
 import pytest
+from google.protobuf.descriptor_pb2 import FileDescriptorSet
 
-from harness.backup import wait_archived
-from harness.cluster import Node, free_ports, holdfastctl, status
+from harness.backup import restore_member, wait_archived
+from harness.cluster import Cluster, Node, free_ports, holdfastctl, status
 from harness.rpc import Client
-from save_data import DATA, LEASE, SavedNode, key_flags
+from save_data import COMPRESSIBLE, DATA, LEASE, SavedNode, key_flags, save_schema
+
+RELEASES = ["1.0"]
+SAVED = [name + suffix for name in RELEASES for suffix in ("", "-encrypted")]
 
 
 @pytest.fixture
@@ -31,18 +37,18 @@ def expect_saved_data(client):
     assert client.get(b"key/010") is None
     assert client.get(b"key/100") == b"second 100"
     assert client.get(b"key/101") == b"value 101"
-    assert client.get(b"key/100", revision=202) == b"value 100"
-    assert [client.get(b"counter", revision=302 + i) for i in (0, 25, 49)] == [b"0", b"25", b"49"]
     assert client.get(b"long" + b"x" * 600) == b"y" * 9000
     assert client.range(b"both/a").kvs[0].mod_revision == client.range(b"both/b").kvs[0].mod_revision
     assert client.prefix(b"journal/").count == 20
 
 
-@pytest.mark.parametrize("old", ["0.9", "0.9-encrypted"], indirect=True)
+@pytest.mark.parametrize("old", ["0.9", "0.9-encrypted", *SAVED], indirect=True)
 def test_data_of_an_earlier_version_is_readable(old):
     old.start().wait_ready()
     with Client(old.endpoint) as client:
         expect_saved_data(client)
+        assert client.get(b"key/100", revision=202) == b"value 100"
+        assert [client.get(b"counter", revision=302 + i) for i in (0, 25, 49)] == [b"0", b"25", b"49"]
     lease = holdfastctl(old.endpoint, "lease", "timetolive", f"{LEASE:x}", "--keys").stdout
     assert b"leased" in lease and b"leased/late" in lease
     holdfastctl(old.endpoint, "auth", "enable")
@@ -53,6 +59,44 @@ def test_data_of_an_earlier_version_is_readable(old):
     old.stop()
     old.start().wait_ready()
     assert holdfastctl(old.endpoint, "--user=ann:pass", "get", "key/101").stdout == b"key/101\nx\n"
+
+
+@pytest.mark.parametrize("old", SAVED, indirect=True)
+def test_an_archive_of_an_earlier_version_is_continued_and_restored(old):
+    url = f"file://{old.directory}/repository"
+    is_encrypted = "--encryption-key" in old.flags
+    old.flags += ["--backup-repository", url, *[f"--backup-keys={old.directory}/members.keys"] * is_encrypted]
+    assert b"Restored  100 of 100" in holdfastctl(old.start().wait_ready().endpoint, "undo", "1", "--yes").stdout
+    wait_archived(types.SimpleNamespace(nodes=[old]))
+    old.stop()
+    for base in sorted(glob.glob(f"{old.directory}/repository/*/*/base/*"))[1:]:
+        shutil.rmtree(base)  # which this version has added, since the saved one is old
+    with Cluster(1) as cluster:
+        restore_member(cluster.nodes[0], url, *[f"--keys={old.directory}/recovery.key"] * is_encrypted)
+        with Client(cluster.start().endpoints) as client:
+            expect_saved_data(client)
+            assert client.get(b"compressed") == COMPRESSIBLE and client.prefix(b"board/").count == 100
+
+
+def definitions(path):
+    """Returns the fields, enum values and methods in a file of descriptors."""
+    def of_scope(name, messages, enums):
+        yield from ((name, enum.name, value.name, value.number) for enum in enums for value in enum.value)
+        for m in messages:
+            yield from ((name, m.name, f.name, f.number, f.label, f.type, f.type_name) for f in m.field)
+            yield from of_scope(f"{name}.{m.name}", m.nested_type, m.enum_type)
+
+    found = set()
+    for file in FileDescriptorSet.FromString(pathlib.Path(path).read_bytes()).file:
+        found.update(of_scope(file.package, file.message_type, file.enum_type))
+        found.update((file.package, s.name, m.name, m.input_type, m.output_type) for s in file.service for m in s.method)
+    return found
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_schema_has_only_grown(tmp_path, release):
+    save_schema(tmp_path / "schema")
+    assert not definitions(f"{DATA}/{release}.schema") - definitions(tmp_path / "schema")
 
 
 def moved(node):

@@ -5,6 +5,7 @@
 #include "proto/entry.h"
 #include "rpc/peer/codec.h"
 #include "rpc/peer/frame.h"
+#include "tests/support/peer_decode.h"
 #include "tests/support/peer_entries.h"
 
 enum { FRAME_MAX = 1 << 20, ARENA_MAX = 1 << 20, FLIPS = 4000 };
@@ -558,57 +559,6 @@ Test(peer_codec, a_bootstrap_is_validated_before_sending)
     free(out);
 }
 
-/* Runs every decoder that a receiver applies to a frame once its checksums are verified. */
-static bool decode_all(struct slice head, struct slice attachment, struct arena *a)
-{
-    arena_reset(a);
-    Holdfastpb__PeerMessage *m = peer_decode(head, a);
-    if (!m)
-        return false;
-    struct raft_msg msg;
-    struct peer_hello hello;
-    struct peer_forward forward;
-    struct peer_forward_refused refused;
-    struct peer_snapshot_chunk chunk;
-    struct peer_snapshot_ack ack;
-    struct peer_join_query query;
-    struct peer_join_response response;
-    switch (m->message_case) {
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RAFT:
-        return peer_decode_raft(m->raft, NULL, attachment, a, &msg);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO:
-        return peer_decode_hello(m->hello, &hello);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD:
-        return peer_decode_forward(m->forward, attachment, &forward);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REFUSED:
-        return peer_decode_forward_refused(m->forward_refused, &refused);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_CHUNK:
-        return peer_decode_snapshot_chunk(m->snapshot_chunk, NULL, attachment, &chunk);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_ACK:
-        return peer_decode_snapshot_ack(m->snapshot_ack, &ack);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY:
-        return peer_decode_join_query(m->join_query, &query);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE:
-        return peer_decode_join_response(m->join_response, &response);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY:
-        return peer_decode_log_query(m->log_query, &(struct peer_log_query){ 0 });
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_PING:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_RESPONSE:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY_RESULT:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_REQUEST:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_RESPONSE:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RESPONSE:
-        return true;
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_BOOTSTRAP:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE__NOT_SET:
-    case _HOLDFASTPB__PEER_MESSAGE__MESSAGE__CASE_IS_INT_SIZE:
-        break;
-    }
-    return false;
-}
-
 /* Copies each byte string to the end of its own allocation, so that ASan catches a one-byte
  * overread. */
 static bool decode_copy(const uint8_t *head, size_t head_bytes, const uint8_t *attachment,
@@ -618,8 +568,8 @@ static bool decode_copy(const uint8_t *head, size_t head_bytes, const uint8_t *a
     uint8_t *attachment_copy = malloc(attachment_bytes + 1);
     memcpy(head_copy + 1, head, head_bytes);
     memcpy(attachment_copy + 1, attachment, attachment_bytes);
-    bool good = decode_all(slice_of(head_copy + 1, head_bytes),
-                           slice_of(attachment_copy + 1, attachment_bytes), a);
+    bool good = peer_decode_all(slice_of(head_copy + 1, head_bytes),
+                                slice_of(attachment_copy + 1, attachment_bytes), a);
     free(head_copy);
     free(attachment_copy);
     return good;
