@@ -1,7 +1,7 @@
 # The C client library (tools/library), in $(B)/lib. $(LIB) is the programs' internal archive.
 
 # The ABI is experimental, so each minor release has its own.
-SONAME := libholdfast.so.$(basename $(VERSION))
+SONAME := libholdfast.so.$(basename $(firstword $(subst -, ,$(VERSION))))
 OBJCOPY ?= $(shell $(CC) -print-prog-name=objcopy)
 
 PUBLIC_C := $(sort $(wildcard tools/library/*.c)) \

@@ -40,14 +40,19 @@ def set_times(root):
         os.utime(file, (EPOCH, EPOCH), follow_symlinks=False)
 
 
+def native_version(programs):
+    """For dpkg and rpm, 1.0.0~rc.1 precedes 1.0.0, and a hyphen has another meaning."""
+    return programs.version.replace("-", "~")
+
+
 def build_deb(package, fields, programs, root, out):
-    changelog = (f"holdfast ({programs.version}) unstable; urgency=medium\n\n"
+    changelog = (f"holdfast ({native_version(programs)}) unstable; urgency=medium\n\n"
                  f"  * Release {programs.version}; see CHANGELOG.md for the changes.\n\n"
                  f" -- {MAINTAINER}  {email.utils.format_datetime(TIME)}\n")
     (root / f"usr/share/doc/{package}/changelog.gz").write_bytes(compress(changelog.encode()))
     files = files_below(root, "usr")
     fields = {
-        "Package": package, "Version": programs.version, "Architecture": programs.arch,
+        "Package": package, "Version": native_version(programs), "Architecture": programs.arch,
         "Maintainer": MAINTAINER,
         "Installed-Size": sum((root / file).stat().st_size for file in files) // 1024,
         **fields,
@@ -103,7 +108,8 @@ def rpm(programs, work, out):
     (root / "usr/share/zsh/vendor-completions").rename(root / "usr/share/zsh/site-functions")
     set_times(root)
     macros = {
-        "holdfast_version": programs.version, "holdfast_summary": SUMMARY.capitalize().replace("api", "API"),
+        "holdfast_version": native_version(programs),
+        "holdfast_summary": SUMMARY.capitalize().replace("api", "API"),
         "holdfast_description": DESCRIPTION.replace("\n", "\\\n"),
         "_topdir": work / "rpm", "_dbpath": work / "db", "_rpmdir": out.resolve(),
         "_build_name_fmt": "%%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm",
