@@ -70,7 +70,7 @@ jepsen-mutants: deps ## check that these tests catch deliberate defects; half an
 ##@ Conformance (docs/internals/testing.md); most of it needs Go 1.26
 
 SUITES := common cli clients gateway metrics operation compatibility fuzz patroni vitess kubernetes \
-	recipes programs deployers age s3 tls h2spec
+	apiserver recipes programs deployers age s3 tls h2spec
 .PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
 peers: deps ## build etcd 3.7 and etcdctl into build/peers
@@ -128,5 +128,5 @@ conformance-age: $(B)/tests/interop/age/open
 conformance-s3: $(B)/tests/unit/server
 	@tests/interop/s3/run $<
 
-$(addprefix conformance-,patroni vitess kubernetes programs tls h2spec): conformance-%:
+$(addprefix conformance-,patroni vitess kubernetes apiserver programs tls h2spec): conformance-%:
 	@tests/interop/$*/run $(B)/holdfastd
