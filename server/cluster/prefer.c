@@ -366,8 +366,8 @@ static void on_transferred(struct node_transfer *transfer, enum etcd_error error
     struct node_prefer *p = LIST_ENTRY(transfer, struct node_prefer, transfer);
     if (error == ETCD_OK)
         return;
-    p->tenure.retry_ms =
-        io_now_ms(p->node->io) + (RETRY_MS << min_u64(p->tenure.failures++, RETRY_DOUBLINGS_MAX));
+    p->tenure.retry_ms = io_now_ms(p->node->io) +
+                         ((uint64_t)RETRY_MS << min_u64(p->tenure.failures++, RETRY_DOUBLINGS_MAX));
     struct node_last_move *move = node_measure_last_move(p->node);
     if (p->node->status.role == RAFT_LEADER && move->until_ms > io_now_ms(p->node->io)) {
         move->serial++;
