@@ -77,7 +77,7 @@ def deb(programs, root, out):
         # Without CA certificates, no S3 server is trusted.
         "Depends": "ca-certificates, init-system-helpers (>= 1.54~), "
                    "systemd | systemd-standalone-sysusers | systemd-sysusers",
-        "Static-Built-Using": ", ".join(f"{c['name']} (= {c['version']})" for c in programs.components),
+        "Static-Built-Using": ", ".join(f"{c['source']} (= {c['source_version']})" for c in programs.components),
         "Section": "database", "Priority": "optional",
         "Description": "\n ".join([SUMMARY, *DESCRIPTION.splitlines()]),
     }, programs, root, out)

@@ -8,6 +8,10 @@ import urllib.parse
 from archive import TIMESTAMP, output
 
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
+# The vendor and product under which the National Vulnerability Database lists a library, where we know them.
+CPES = {"curl": "haxx:libcurl", "glibc": "gnu:glibc", "libyaml": "pyyaml:libyaml", "llhttp": "llhttp:llhttp",
+        "nghttp2": "nghttp2:nghttp2", "openssl": "openssl:openssl", "protobuf-c": "protobuf-c_project:protobuf-c",
+        "zlib": "zlib:zlib", "zstd": "facebook:zstandard"}
 
 
 class Programs:
@@ -29,7 +33,7 @@ class Programs:
     def licenses(self):
         """Most of the libraries require their notice to accompany binaries."""
         parts = [("Holdfast", pathlib.Path("LICENSE").read_text())]
-        parts += [(f"{c['name']} {c['version']} (source: https://sources.debian.org/src/{c['name']})",
+        parts += [(f"{c['name']} {c['version']} (source: https://sources.debian.org/src/{c['source']})",
                    c["copyright"]) for c in self.components]
         return "\n".join(f"==== {title} ====\n\n{text}" for title, text in parts)
 
@@ -50,18 +54,25 @@ class Programs:
             self.objcopy("--only-keep-debug", program, target)
             target.chmod(0o644)
 
-    def bill_of_materials(self):
-        """CycloneDX. Vulnerability scanners match Debian's advisories by source package and version."""
-        def component(c):
-            version = urllib.parse.quote(c["version"])
-            return {"type": "library", "name": c["name"], "version": c["version"], "description": c["package"],
-                    "purl": f"pkg:deb/debian/{c['name']}@{version}?arch={self.arch}&distro={c['distro']}",
-                    "licenses": [{"license": {"id": c["license"]}}]}
+    def component(self, c):
+        """Scanners match Debian's advisories by the purl, and upstream's by the CPE."""
+        purl = (f"pkg:deb/debian/{c['source']}@{urllib.parse.quote(c['source_version'])}"
+                f"?arch={self.arch}&distro={c['distro']}&upstream={c['source']}")
+        entry = {"type": "library", "name": c["name"], "version": c["version"], "description": c["package"],
+                 "purl": purl, "licenses": [{"license": {"id": c["license"]}}]}
+        if c["version"] != c["source_version"]:  # Debian bundles it with another project
+            entry["purl"] = f"pkg:generic/{c['name']}@{c['version']}"
+            entry["pedigree"] = {"notes": f"Built from {purl}"}
+        if c["name"] in CPES:
+            upstream_version = re.match(r"(?:\d+:)?(\d+(?:\.\d+)*)", c["version"])[1]
+            entry["cpe"] = f"cpe:2.3:a:{CPES[c['name']]}:{upstream_version}:*:*:*:*:*:*:*"
+        return entry
 
+    def bill_of_materials(self):
         return json.dumps({
             "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
             "metadata": {"timestamp": TIMESTAMP,
                          "component": {"type": "application", "name": "holdfast", "version": self.version,
                                        "licenses": [{"license": {"id": "Apache-2.0"}}]}},
-            "components": [component(c) for c in self.components],
+            "components": [self.component(c) for c in self.components],
         }, indent=1) + "\n"
