@@ -7,6 +7,12 @@
 #include "rpc/http/http1_internal.h"
 #include "rpc/http/websocket.h"
 
+#define DOTTED(major, minor, patch)       #major "." #minor "." #patch
+#define VERSION_TEXT(major, minor, patch) DOTTED(major, minor, patch)
+
+const char http1_llhttp_version[] =
+    VERSION_TEXT(LLHTTP_VERSION_MAJOR, LLHTTP_VERSION_MINOR, LLHTTP_VERSION_PATCH);
+
 static const char text_type[] = "text/plain; charset=utf-8";
 
 /* The session and its parser, kept private so that only this file needs llhttp.h. */

@@ -36,6 +36,8 @@ struct http1 {
     bool closing; /* accept no further requests */
 };
 
+extern const char http1_llhttp_version[]; /* at compile time */
+
 /* ---- for the connection's owner: as in http2.h ---- */
 
 bool http1_open(const struct http_env *env, struct conn *c);

@@ -223,4 +223,6 @@ void http2_stream_done(struct http2_stream *s);
  * window. */
 void http2_stream_set_paused(struct http2_stream *s, bool is_paused);
 
+const char *http2_nghttp2_version(void);
+
 #endif

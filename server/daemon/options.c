@@ -609,7 +609,8 @@ void options_print_help(int fd)
             "usage: holdfastd [flags]\n\n"
             "Runs a member of a Holdfast cluster. Accepts etcd's flags and their ETCD_ variables."
             "\n\n");
-    dprintf(fd, "  --%-28s print the Holdfast version and the etcd API version\n", "version");
+    dprintf(fd, "  --%-28s print the versions of the etcd API, Holdfast and its libraries\n",
+            "version");
     const struct options_subject *next = options_subjects;
     for (size_t i = 0; i < options_flags.count; i++) {
         const struct flag *flag = options_flags.flags[i];

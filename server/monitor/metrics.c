@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "rpc/wire/tls.h"
 #include "server/cluster/measure.h"
+#include "server/monitor/libraries.h"
 #include "server/monitor/metrics_internal.h"
 #include "server/monitor/metrics_values.h"
 
@@ -474,6 +475,11 @@ static void write_metric(FILE *out, const struct monitor *p, const struct metric
     }
 }
 
+static void write_library(FILE *out, const char *name, const char *version)
+{
+    fprintf(out, "holdfast_library_info{library=\"%s\",version=\"%s\"} 1\n", name, version);
+}
+
 static void write_identity(FILE *out, const struct monitor *p, const struct values *v)
 {
     metrics_write_help(out, "etcd_server_id", "gauge", "Always 1; the label has this member's ID.");
@@ -487,6 +493,9 @@ static void write_identity(FILE *out, const struct monitor *p, const struct valu
     metrics_write_help(out, "holdfast_version", "gauge",
                        "Always 1; the label has Holdfast's version.");
     fprintf(out, "holdfast_version{version=\"%s\"} 1\n", HOLDFAST_VERSION);
+    metrics_write_help(out, "holdfast_library_info", "gauge",
+                       "Always 1; the labels have a third-party library and its version.");
+    libraries_print(out, write_library);
 }
 
 static void write_days_left(FILE *out, const char *name, const char *of, const struct tls *tls,

@@ -12,7 +12,7 @@ import pytest
 import yaml
 from etcd3 import etcdrpc as pb
 
-from harness.cluster import WAIT_S, Cluster, Node, run, wait_until
+from harness.cluster import HOLDFASTD, WAIT_S, Cluster, Node, run, wait_until
 from harness.rpc import Client, Put
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
@@ -66,6 +66,16 @@ def test_metrics_exist():
     for name in METRIC.findall(rules):
         expected = {"of"} if "_tls_" in name else LABELS.get(name, {"le"})
         assert labelled.get(name, set()) <= expected, name
+
+
+def test_the_version_and_a_metric_name_the_same_libraries():
+    etcd, holdfast, *rest = run([HOLDFASTD, "--version"]).stdout.decode().splitlines()
+    assert re.fullmatch(r"etcd Version: 3\.\d+\.\d+", etcd) and holdfast.startswith("Holdfast Version: ")
+    libraries = dict(re.fullmatch(r"Library: (\S+) (\d\S+)", line).groups() for line in rest)
+    assert {"openssl", "nghttp2", "llhttp", "zstd"} <= libraries.keys()
+    with Cluster(1) as cluster, urllib.request.urlopen(f"{cluster.start().nodes[0].client_url}/metrics") as page:
+        text = page.read().decode()
+    assert dict(re.findall(r'holdfast_library_info{library="(.*)",version="(.*)"} 1', text)) == libraries
 
 
 # The metrics that etcd's own dashboard and alert rules (3.4 to 3.7) query, and the labels that they select or

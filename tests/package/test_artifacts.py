@@ -125,6 +125,16 @@ def test_the_bill_of_materials_lists_every_library(arch):
         assert {"crypto": "ssl"}.get(library, library) in listed
 
 
+def test_the_bill_of_materials_has_upstream_identities_and_matches_the_program(arch):
+    with open(artifact(f"holdfast-*-{arch}.cdx.json"), encoding="utf-8") as file:
+        listed = {c["name"]: c for c in json.load(file)["components"] if c["name"] != "ca-certificates"}
+    for name in ("glibc", "llhttp", "nghttp2", "openssl", "zlib"):
+        assert re.fullmatch(rf"cpe:2\.3:a:\w+:{name}:\d+(\.\d+)+(:\*){{7}}", listed[name]["cpe"])
+    assert listed["llhttp"]["purl"] == f"pkg:generic/llhttp@{listed['llhttp']['version']}"
+    printed = run([f"{BUILD}/{arch}/holdfastd", "--version"]).stdout.decode()
+    assert dict(re.findall(r"Library: (\S+) (\S+)", printed)) == {name: c["version"] for name, c in listed.items()}
+
+
 def test_the_build_is_reproducible(tmp_path):
     """The second build has the same sources, but another directory, time zone and umask."""
     listed = run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]).stdout
