@@ -14,10 +14,10 @@ def build():
                    env={**os.environ, "GOBIN": str(PROGRAM.parent), "GOFLAGS": "-mod=mod"})
 
 
-def command(root, address):
+def command(root, address, *flags):
     """Creates a bucket named "bucket" below root, and returns the command that serves it."""
     for directory in ("data/bucket", "attributes", "versions"):
         (root / directory).mkdir(parents=True)
     return [PROGRAM, "--access", KEYS["AWS_ACCESS_KEY_ID"], "--secret", KEYS["AWS_SECRET_ACCESS_KEY"],
-            "--port", address, "--quiet",
+            "--port", address, "--quiet", *flags,
             "posix", "--sidecar", root / "attributes", "--versioning-dir", root / "versions", root / "data"]
