@@ -449,7 +449,8 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
         in->data = data;
         in->capacity = capacity;
     }
-    slice_copy(in->data + in->size, bytes);
+    if (bytes.size > 0) /* an empty message has no buffer */
+        slice_copy(in->data + in->size, bytes);
     in->size = need;
     return true;
 }
