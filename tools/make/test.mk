@@ -82,6 +82,7 @@ $(B)/tests/crash/crash_images: $(call objects,tests/crash) \
 	$(LINK)
 
 FUZZ_O := $(filter-out %/libfuzzer.o,$(call objects,tests/fuzz)) \
+	$(call objects,tools/ctl/cli/text.c $(addprefix tools/ctl/kubernetes/,fields.c object.c schema.c value.c)) \
 	$(call support,fake_disk fake_io fake_net peer_entries raft_rig request_maker store_rig \
 	snapshot_rig machine_rig inline_io tree_env)
 ifdef LIBFUZZER
