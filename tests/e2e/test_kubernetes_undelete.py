@@ -122,6 +122,21 @@ def test_a_namespace_is_restored_in_order_and_nothing_else(registry):
     assert "pods/shop/bare" not in registry.revisions()
 
 
+def test_only_a_pod_that_cannot_restart_needs_attention(registry):
+    bare = {"once": ("Never", "Running"), "done": ("Never", "Succeeded"), "server": ("Always", "Running")}
+    for name, (policy, phase) in bare.items():
+        registry.put(f"pods/shop/{name}", protobuf("Pod", name, field(2, field(3, policy)), field(3, field(1, phase))))
+    registry.put("statefulsets/shop/db")
+    registry.put("pods/shop/db-0", **owned_by("db"))
+    intact = registry.delete_namespace("statefulsets/shop/db", *(f"pods/shop/{name}" for name in [*bare, "db-0"]))
+    output = registry.undelete()
+    assert output.count("Warning: pod") == 1 and "pod once was running with restartPolicy Never" in output
+
+    registry.put("pods/shop/db-0", uid="another", **owned_by("db"))
+    output = registry.undelete(f"--revision={intact}", "--dry-run")
+    assert "pods (skipped: 3 already present, 1 left to a controller)" in output and "Warning: pod" not in output
+
+
 def test_a_namespace_that_was_never_deleted_is_named(registry):
     refusal = registry.refusal()
     assert "no deletion of /registry/namespaces/shop since" in refusal and "blame '/registry/namespaces/'" in refusal

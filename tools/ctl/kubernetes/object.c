@@ -65,6 +65,10 @@ static void on_field(void *owner, struct slice path, struct slice text, enum fie
         o->name = text;
     else if (slice_is_text(path, "metadata.uid"))
         o->uid = text;
+    else if (slice_is_text(path, "status.phase"))
+        o->is_running = slice_is_text(text, "Running");
+    else if (slice_is_text(path, "spec.restartPolicy"))
+        o->never_restarts = slice_is_text(text, "Never");
     else if (slice_is_text(path, "spec.volumeName"))
         o->volume_name = text;
     else if (slice_is_text(path, "spec.claimRef.uid"))

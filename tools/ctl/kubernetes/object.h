@@ -33,6 +33,8 @@ struct object {
     bool is_terminating; /* it has a deletionTimestamp */
     bool has_owner;
     bool has_controller;
+    bool is_running; /* this and the next: of a Pod */
+    bool never_restarts;
     struct slice volume_name; /* of a PersistentVolumeClaim */
     struct slice claim_uid;   /* this and the rest: of a PersistentVolume */
     struct slice claim_namespace;

@@ -458,13 +458,18 @@ static bool candidate_judge(struct selection *s, struct candidate *c, struct ctl
     struct candidate *definition = definition_find(s, c->place.resource);
     if (!live_read(s, c, ret_error) || (definition && !live_read(s, definition, ret_error)))
         return false;
+    /* Both hold pod addresses, which may have been reused. */
+    bool is_controlled =
+        (is_resource(c, "pods") || is_resource(c, "endpointslices")) && c->object.has_controller;
+    /* A StatefulSet gives its new pods the old names, which is no conflict. */
+    if (is_controlled && c->verdict == VERDICT_REPLACED)
+        c->verdict = VERDICT_CONTROLLED;
     if (c->live_revision != 0)
         return true;
     if (c->object.is_terminating)
         c->verdict = VERDICT_TERMINATING;
-    else if ((is_resource(c, "pods") || is_resource(c, "endpointslices")) &&
-             c->object.has_controller)
-        c->verdict = VERDICT_CONTROLLED; /* both hold pod addresses, which may have been reused */
+    else if (is_controlled)
+        c->verdict = VERDICT_CONTROLLED;
     else if (definition && (definition->live_revision == 0 || definition->is_live_terminating))
         c->verdict = VERDICT_NO_DEFINITION;
     else if (is_resource(c, "namespaces") && c != s->namespace)

@@ -193,6 +193,17 @@ static void address_warn(FILE *out, const struct candidate *service)
     fputs("; create it again with another one\n", out);
 }
 
+static void pod_warn(FILE *out, const struct candidate *pod)
+{
+    if (pod->verdict != VERDICT_RESTORE || !pod->object.is_running || !pod->object.never_restarts)
+        return;
+    fputs("Warning: pod ", out);
+    text_print_safe(out, pod->place.name);
+    fputs(" was running with restartPolicy Never, so it will come back as Failed; create it again "
+          "to rerun it\n",
+          out);
+}
+
 static void on_subject_field(void *owner, struct slice path, struct slice text,
                              enum field_type type)
 {
@@ -219,6 +230,8 @@ static void plan_print(struct undelete *u)
     for (size_t i = 0; i < u->count; i++) {
         if (slice_is_text(u->selected[i]->place.resource, "persistentvolumes"))
             volume_warn(u->ctl->errors, u->selected[i]);
+        else if (slice_is_text(u->selected[i]->place.resource, "pods"))
+            pod_warn(u->ctl->errors, u->selected[i]);
         else if (u->selected[i]->verdict == VERDICT_ADDRESS_TAKEN)
             address_warn(u->ctl->errors, u->selected[i]);
     }
