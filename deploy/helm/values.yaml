@@ -17,6 +17,9 @@ imagePullSecrets: []
 # cannot change after the installation.
 fullnameOverride: ""
 clusterDomain: cluster.local
+# Members reach each other through one Service per pod, whose address outlives the pod. If false, they
+# use the headless Service, and a new pod waits for DNS caches to expire. This cannot change either.
+peerServices: true
 
 # Kubernetes does not allow these to change after the installation.
 persistence:
@@ -30,8 +33,10 @@ autoCompactionRetention: 24h
 extraArgs: []
 
 tls:
-  # Encrypts client and peer traffic. Needs either existingSecret or certManager.enabled.
-  enabled: false
+  # Encrypts client and peer traffic. Without existingSecret or certManager.enabled, the chart generates
+  # the certificates, which needs `helm install`. If false, any pod that reaches the peer port can read
+  # and write every key, even with auth.enabled.
+  enabled: true
   # Whether clients need a certificate from the same CA. Members always do.
   clientCertAuth: true
   # A Secret with tls.crt, tls.key and ca.crt.
@@ -111,8 +116,10 @@ resources:
     cpu: 250m
     memory: 512Mi
 
-# Members are always spread across nodes. Whether they must be spread across zones too: `preferred`
-# or `required`. The latter needs the label topology.kubernetes.io/zone on the nodes.
+# With `required`, members share a node only if every node has one. Failed and tainted nodes count,
+# unless nodeSelector or affinity excludes them. With `preferred`, a pod never waits for a free node.
+nodeSpread: required
+# The same choice for zones. `required` needs the label topology.kubernetes.io/zone on the nodes.
 zoneSpread: preferred
 podAnnotations: {}
 affinity: {}

@@ -7,6 +7,8 @@ import itertools
 import json
 import pathlib
 import re
+import ssl
+import tempfile
 import time
 
 from api import UNREACHABLE, Loop
@@ -59,7 +61,17 @@ class Release:
         """Installs or upgrades with these changes to the values, and returns the notes."""
         notes = self.helm_upgrade(values, *flags)
         self.values |= values
+        if "tls" not in self.values:
+            self.use_generated_certificate()
         return notes
+
+    def use_generated_certificate(self):
+        data = self.namespace.get(f"secret/{self.name}-client")["data"]
+        context = ssl.create_default_context(cadata=base64.b64decode(data["ca.crt"]).decode())
+        with tempfile.NamedTemporaryFile(buffering=0) as file:
+            file.write(base64.b64decode(data["tls.crt"]) + base64.b64decode(data["tls.key"]))
+            context.load_cert_chain(file.name)
+        self.tls = self.tls or context  # the first one must stay valid
 
     def refusal(self, *flags, **values):
         output = self.helm_upgrade(values, *flags, check=False)
@@ -79,14 +91,14 @@ class Release:
     def wait_rolled_out(self):
         """Waits until every replica runs the current template, and is ready."""
         def is_done():
+            pods = [pod for pod in self.namespace.pods() if "subdomain" in pod.spec]
+            if not all(pod.is_ready and not pod.is_stopping for pod in pods):
+                return False
             found = self.namespace.cluster.api.must(
                 "GET", f"/apis/apps/v1/namespaces/{self.namespace.name}/statefulsets/{self.name}")
             count, status = found["spec"]["replicas"], found["status"]
-            pods = [pod for pod in self.namespace.pods()
-                    if "subdomain" in pod.spec and not pod.has_ended and not pod.stopping.is_set()]
-            return (status.get("observedGeneration") == found["metadata"]["generation"]
-                    and all(status.get(key, 0) == count for key in ("replicas", "readyReplicas", "updatedReplicas"))
-                    and len(pods) == count and all(pod.containers[0].status()["ready"] for pod in pods))
+            return (status.get("observedGeneration") == found["metadata"]["generation"] and len(pods) == count
+                    and all(status.get(key, 0) == count for key in ("replicas", "readyReplicas", "updatedReplicas")))
         wait_until(is_done, "the pods did not become ready")
 
     def wait_healthy(self):
@@ -102,7 +114,7 @@ class Release:
         if volumes:
             self.namespace.kubectl("delete", "pvc", "--wait=false", *(f"data-{pod.name}" for pod in old.values()))
         self.namespace.kubectl("delete", "pod", "--wait=false", *(pod.name for pod in old.values()))
-        wait_until(lambda: all(self.pod(i) is not pod and self.pod(i).containers[0].start_count
+        wait_until(lambda: all(self.pod(i).uid != pod.uid and self.pod(i).start_count
                                for i, pod in old.items()), "the pods were not recreated")
 
     def scale_down(self):
@@ -121,7 +133,7 @@ class Release:
         patch = re.search(r"--patch='([^']*holdfast-recovery[^']*)'", GUIDE.read_text(encoding="utf-8"))[1]
         survivor = self.namespace.kubectl("get", "pod", "holdfast-2", "--output=yaml")
         self.namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
-        wait_until(lambda: not self.namespace.get("pods")["items"])
+        wait_until(lambda: not self.namespace.pods())
         self.namespace.kubectl("delete", "pvc", "data-holdfast-0", "data-holdfast-1")
         self.namespace.kubectl("create", "--filename=-", stdin=self.namespace.kubectl(
             "patch", "--local", "--filename=-", "--output=yaml", f"--patch={patch}", stdin=survivor))

@@ -1,56 +1,81 @@
-"""A Kubernetes cluster: the real API server, controller manager and scheduler, and nodes with test kubelets."""
+"""A Kubernetes cluster for the chart: three nodes in three zones, of which the first also runs the control plane."""
 
 import contextlib
 import json
-import os
 import shutil
+import subprocess
 
 import network
-from api import Api
-from kubelet import Kubelet
-from volumes import ZONE, Provisioner
+from api import Watch
+from machines import KUBECONFIG, extra_args
+from volumes import Provisioner
 
-from harness.cluster import WAIT_S, Cluster, Node, run, wait_until
-from harness.kubernetes import ApiServer
+from harness.cluster import WAIT_S, run, wait_until
 
-ZONES = "abcabc"  # of node-1 to node-6
+ZONE = "topology.kubernetes.io/zone"
+# A single instance needs no election, and could lose its lease on a busy machine.
+UNELECTED = dict.fromkeys(("controllerManager", "scheduler"), extra_args({"leader-elect": "false"}))
 
 
 class Kubernetes:
-    """`images` maps names to images.Image, and tests may add to it. The API server stores its objects in a
-    Holdfast of its own, which is run from `store_program`."""
+    """What it starts, apart from the site's machines, ends with the ExitStack `stack`."""
 
-    def __init__(self, directory, images, store_program):
-        self.images = images
-        with contextlib.ExitStack() as stack:
-            def own(part):
-                return stack.enter_context(contextlib.closing(part))
+    def __init__(self, site, stack):
+        self.site = site
+        self.stack = stack
+        first = site.add("node-1")
+        # The feature gate copies a node's zone to its pods, which is the default from Kubernetes 1.35.
+        first.init(site.local, apiServer=extra_args({"feature-gates": "PodTopologyLabelsAdmission=true"}), **UNELECTED)
+        self.api = first.api
+        self.kubeconfig = shutil.copy(first.path(KUBECONFIG), site.directory)
+        self.env = {"KUBECONFIG": self.kubeconfig, "HOME": site.directory}
+        (site.directory / "Corefile").write_text(network.corefile(self.kubeconfig))
+        self.start(site.directory / "coredns.log", "coredns", "-conf", site.directory / "Corefile")
+        network.ip(f"route replace {network.SERVICES} via {first.address}")
+        stack.callback(Provisioner(self.api, site).close)
+        self.pods = stack.enter_context(contextlib.closing(Watch(self.api, "/api/v1/pods")))
+        self.equip(first, "zone-a")
+        self.add_node("zone-b")
+        self.add_node("zone-c")
 
-            os.makedirs(f"{directory}/store")
-            store_class = type("Store", (Node,), {"program": store_program})
-            store = own(Cluster(1, directory=f"{directory}/store", node_class=store_class)).start()
-            # The feature gate copies a node's zone to its pods, which is the default from Kubernetes 1.35.
-            self.server = ApiServer(shutil.which("kube-apiserver"), directory, store, [
-                "--advertise-address", network.ROUTER, "--feature-gates=PodTopologyLabelsAdmission=true"])
-            stack.callback(self.server.kill)
-            self.server.start()
-            stack.enter_context(self.server.component("kube-controller-manager", "--node-monitor-grace-period=24h",
-                                                      f"--root-ca-file={directory}/apiserver.crt"))
-            stack.enter_context(self.server.component("kube-scheduler"))
-            self.api = Api(self.server.connect)
-            self.env = {"KUBECONFIG": self.server.kubeconfig(), "HOME": directory}
-            own(network.Services(self.api))
-            own(Provisioner(self.api, f"{directory}/volumes"))
-            self.kubelets = [
-                own(Kubelet(f"node-{i}", f"{directory}/node-{i}", self.api, images, {ZONE: f"zone-{zone}"}))
-                for i, zone in enumerate(ZONES, 1)]
-            wait_until(self.is_ready, "the nodes are not ready")
-            self.close = stack.pop_all().close
+    def start(self, log, *command):
+        with open(log, "wb") as file:
+            process = self.stack.enter_context(subprocess.Popen(command, stdout=file, stderr=file))
+        self.stack.callback(process.kill)
 
-    def is_ready(self):
-        nodes = self.api.must("GET", "/api/v1/nodes")["items"]
-        return (len(nodes) == len(ZONES) and not any(node["spec"].get("taints") for node in nodes)
-                and self.api.get("/api/v1/namespaces/default/serviceaccounts/default"))
+    def add_node(self, zone):
+        machine = self.site.add(f"node-{len(self.site.machines) + 1}")
+        machine.join(nodeRegistration={"kubeletExtraArgs": [{"name": "node-labels", "value": f"{ZONE}={zone}"}]})
+        self.equip(machine, zone)
+
+    def equip(self, machine, zone):
+        # The shell leaves kube-proxy to the node's init process.
+        machine.run("sh", "-c", f"kube-proxy --kubeconfig={self.kubeconfig} --cluster-cidr={network.PODS} "
+                    "--proxy-mode=nftables --conntrack-max-per-core=0 --oom-score-adj=0 >/var/log/kube-proxy.log 2>&1 &")
+        path = f"/api/v1/nodes/{machine.name}"
+        wait_until(lambda: self.api.call("PATCH", path, {"metadata": {"labels": {ZONE: zone}}})[0] == 200)
+        wait_until(lambda: not self.api.must("GET", path)["spec"].get("taints"), "the node is not ready")
+
+
+class Pod:
+    """The state of a pod and its first container at one time."""
+
+    def __init__(self, site, found):
+        self.metadata, self.spec, self.status = found["metadata"], found["spec"], found["status"]
+        self.name, self.uid = self.metadata["name"], self.metadata["uid"]
+        self.machine = site.machines.get(self.spec.get("nodeName"))
+        self.address = self.status.get("podIP")
+        self.container = self.status.get("containerStatuses", [{}])[0]
+        self.start_count = self.container["restartCount"] + 1 if "containerID" in self.container else 0
+        self.is_stopping = "deletionTimestamp" in self.metadata
+        self.conditions = {condition["type"]: condition for condition in self.status.get("conditions", [])}
+        self.is_ready = self.conditions.get("Ready", {}).get("status") == "True"
+
+    def logs(self):
+        return self.machine.logs(f"*_{self.uid}") if self.machine else ""
+
+    def kill(self):
+        self.machine.kill(self.container["containerID"].partition("//")[2])
 
 
 class Namespace:
@@ -68,7 +93,7 @@ class Namespace:
         return (done.stdout + (done.stderr if done.returncode else b"")).decode()
 
     def kubectl(self, *arguments, **options):
-        """Returns the output, with the errors if check=False. For `logs` and `exec`, see pod()."""
+        """Returns the output, with the errors if check=False."""
         return self.run("kubectl", arguments, **options)
 
     def helm(self, *arguments, **options):
@@ -78,27 +103,18 @@ class Namespace:
         return json.loads(self.kubectl("get", *what, "--output=json"))
 
     def pods(self):
-        """Returns every pod.Pod that has run in this namespace, including deleted ones."""
-        return sorted((pod for kubelet in self.cluster.kubelets for pod in kubelet.history
-                       if pod.object["metadata"]["namespace"] == self.name), key=lambda pod: pod.started_at)
+        return [Pod(self.cluster.site, found) for found in self.cluster.pods if found["metadata"]["namespace"] == self.name]
 
     def pod(self, name):
-        """Returns the latest pod.Pod with this name, which has `address`, logs() and kill()."""
-        return [pod for pod in self.pods() if pod.name == name][-1]
+        """Waits until the pod exists."""
+        found = []
+        wait_until(lambda: found.extend(pod for pod in self.pods() if pod.name == name) or found, f"{name} is missing")
+        return found[0]
 
     def execute(self, name, *command):
-        """Runs a command in a pod's first container, and returns its output."""
-        status, output = self.pod(name).containers[0].execute(list(command), WAIT_S)
-        assert status == 0, f"{command} exited with {status}:\n{output}"
-        return output
+        return self.kubectl("exec", name, "--", *command)
 
     def close(self):
         """Deletes the namespace, and waits only until its pods have ended."""
         self.kubectl("delete", "namespace", self.name, "--wait=false")
-        self.kubectl("delete", "statefulsets,deployments,jobs,pods", "--all", "--wait=false")
-
-        def have_ended():
-            for pod in self.pods():
-                pod.kill()
-            return all(pod.has_ended for pod in self.pods())
-        wait_until(have_ended, "the pods did not end")
+        self.kubectl("delete", "statefulsets,deployments,jobs,pods", "--all", "--grace-period=1", f"--timeout={WAIT_S}s")

@@ -2,20 +2,23 @@
 
 import base64
 import contextlib
+import os
 import pathlib
+import re
 import socket
 import ssl
 import subprocess
 
 import pytest
 from api import Loop
-from chart import CHART, Load, Release, b64, put_secret, timed
-from network import ROUTER
+from chart import CHART, GUIDE, Load, Release, b64, put_secret, timed
+from control_plane import ZONE
+from network import DOMAIN, ROUTER, STALE_NAMESPACE
 
 from harness import s3
 from harness.backup import RECIPIENT
 from harness.certs import Authority
-from harness.cluster import WAIT_S, run, wait_until
+from harness.cluster import HOLDFASTCTL, WAIT_S, run, wait_until
 
 S3_PORT = 9000
 
@@ -42,7 +45,8 @@ def repository(namespace, tmp_path):
 
 
 def certificate_issue(release, authority, name="member"):
-    cert, key = authority.sign(name, hosts=f"DNS:{release.host},DNS:*.{release.member_domain}")
+    peers = ",".join(f"DNS:holdfast-{i}.{release.namespace.name}.svc.{DOMAIN}" for i in range(9))
+    cert, key = authority.sign(name, hosts=f"DNS:{release.host},DNS:*.{release.member_domain},{peers}")
     files = {"tls.crt": cert, "tls.key": key, "ca.crt": authority.cert}
     put_secret(release.namespace, "tls", {entry: pathlib.Path(path).read_bytes() for entry, path in files.items()})
 
@@ -83,6 +87,7 @@ def may_evict(release, ordinal):
 def test_default_values_survive_lost_pods_and_volumes(release, namespace):
     with timed("install"):
         namespace.helm("install", "holdfast", CHART)
+        release.use_generated_certificate()
         release.wait_healthy()
     assert all(f"zone-{zone}" in release.ctl("survive") for zone in "abc")
     with Load(release) as load:
@@ -90,7 +95,7 @@ def test_default_values_survive_lost_pods_and_volumes(release, namespace):
         with timed("kill all containers"):
             for ordinal in range(3):
                 release.pod(ordinal).kill()
-            wait_until(lambda: all(release.pod(i).containers[0].start_count == 2 for i in range(3)))
+            wait_until(lambda: all(release.pod(i).start_count == 2 for i in range(3)))
             release.wait_healthy()
         load.check()
         for what, ordinals, volumes in ("a pod", [1], False), ("all pods", [0, 1, 2], False), ("a volume", [0], True):
@@ -101,10 +106,101 @@ def test_default_values_survive_lost_pods_and_volumes(release, namespace):
 
         with timed("reinstall over the volumes"):
             namespace.helm("uninstall", "holdfast")
-            wait_until(lambda: not namespace.get("pods")["items"])
+            wait_until(lambda: not namespace.pods())
             release.apply()
             release.wait_healthy()
         load.check()
+
+
+def test_by_default_both_ports_need_a_certificate(release, namespace, tmp_path):
+    release.apply(replicas=1)
+    release.wait_healthy()
+
+    def admits(port, secret=None, scheme="https"):
+        flags = []
+        for flag, entry in (("--cert", "tls.crt"), ("--key", "tls.key")) if secret else ():
+            (tmp_path / entry).write_bytes(base64.b64decode(namespace.get("secret", secret)["data"][entry]))
+            flags += [flag, tmp_path / entry]
+        url = f"{scheme}://{release.pod(0).address}:{port}/version"
+        return run(["curl", "-sSf", "--insecure", *flags, url], check=False).returncode == 0
+    assert admits(2379, "holdfast-client") and admits(2380, "holdfast-tls") and not admits(2380, "holdfast-client")
+    assert not any(admits(port, scheme=scheme) for port in (2379, 2380) for scheme in ("http", "https"))
+
+    rendered = namespace.helm("template", "holdfast", CHART, "--show-only=templates/tls-secrets.yaml")
+    assert namespace.kubectl("apply", "--filename=-", stdin=rendered, check=False).count("field is immutable") == 3
+
+
+@pytest.mark.parametrize("namespace", [STALE_NAMESPACE], indirect=True)
+def test_new_pods_do_not_wait_for_the_dns_cache(release):
+    release.apply()
+    release.wait_healthy()
+    with Load(release) as load:
+        load.check()
+        for what, ordinals in ("a pod", [1]), ("all pods", [0, 1, 2]):
+            with timed(f"delete {what}"):
+                release.delete_pods(*ordinals)
+                release.wait_healthy()
+            load.check()
+
+
+def test_a_lost_node_is_replaced_as_documented(release, namespace):
+    release.apply()
+    release.wait_healthy()
+    lost = max(namespace.pods(), key=lambda pod: pod.machine.name)  # not the control plane
+    commands = re.findall(r"^ +kubectl (delete \S+holdfast-1 --.*)", GUIDE.read_text(encoding="utf-8"), re.MULTILINE)
+    with Load(release) as load:
+        load.check()
+        lost.machine.power_off()
+        try:
+            wait_until(lambda: not namespace.pod(lost.name).is_ready, "Kubernetes did not notice the failure")
+            wait_until(lambda: namespace.get("node", lost.machine.name)["spec"].get("taints"))
+            load.advance()
+            for command in commands:
+                namespace.kubectl(*command.replace("holdfast-1", lost.name).split())
+            wait_until(lambda: "topology spread" in str(namespace.pod(lost.name).conditions),
+                       "the new pod does not wait for a node of its own")
+        finally:
+            namespace.cluster.add_node(lost.metadata["labels"][ZONE])
+            namespace.kubectl("delete", "node", lost.machine.name)
+        release.wait_healthy()
+        load.check()
+    assert len({pod.machine for pod in namespace.pods()}) == 3
+
+
+def test_members_that_share_a_node_are_reported(release, namespace):
+    release.apply(nodeSelector={"kubernetes.io/hostname": "node-1"})
+    release.wait_healthy()
+    wait_until(lambda: re.search("host node-1 +UNAVAILABLE", namespace.kubectl(
+        "exec", "holdfast-0", "--", "holdfastctl", "--socket=/var/lib/holdfast/data", "survive", check=False)))
+
+
+def test_a_member_with_a_nearly_full_volume_catches_up(release, namespace):
+    # A short log, so that a brief absence is enough to need a snapshot.
+    release.apply(persistence={"size": "1Gi", "storageClass": "ext4"},
+                  extraArgs=["--snapshot-count=1", "--snapshot-catchup-entries=1"])
+    release.wait_healthy()
+    value = b64(os.urandom(1 << 20))
+
+    def fill(numbers):
+        for number in numbers:
+            request = {"key": b64(f"large/{number}"), "value": value}
+            wait_until(lambda: release.call("kv/put", request, timeout_s=20), f"no space after {number} MiB")
+    fill(range(570))
+    with Load(release) as load:
+        load.check()
+        node = release.pod(2).machine.name
+        namespace.kubectl("cordon", node)
+        try:
+            namespace.kubectl("delete", "pod", "holdfast-2")
+            fill(range(570, 680))  # on so small a volume, NOSPACE is raised at about 710 MiB
+        finally:
+            namespace.kubectl("uncordon", node)
+        release.wait_log(2, "has deleted its stale store")
+        release.wait_healthy()
+        load.check()
+    reply = release.call("kv/range", {"key": b64("large/"), "range_end": b64("large0"), "count_only": True},
+                         host=f"holdfast-2.{release.member_domain}", timeout_s=WAIT_S)
+    assert reply["count"] == "680"
 
 
 def test_a_lost_majority_waits_for_the_documented_recovery(release, namespace):
@@ -130,7 +226,7 @@ def test_a_lost_majority_waits_for_the_documented_recovery(release, namespace):
 def test_scaling(release, namespace):
     release.apply(admissionPolicy={"enabled": True})
     release.wait_healthy()
-    first = [release.pod(i) for i in range(3)]
+    first = [release.pod(i).uid for i in range(3)]
     with Load(release) as load:
         with timed("scale from 3 to 5"):
             release.apply(replicas=5)
@@ -153,13 +249,13 @@ def test_scaling(release, namespace):
             release.apply(replicas=5, scaleDownTo=0)
             release.wait_healthy()
         load.check()
-    assert [release.pod(i) for i in range(3)] == first and all(pod.containers[0].start_count == 1 for pod in first)
+    assert [(release.pod(i).uid, release.pod(i).start_count) for i in range(3)] == [(uid, 1) for uid in first]
 
     # The first three pods formed the cluster, but must not do so again while the others are away.
     namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
     namespace.kubectl("delete", "pvc", *(f"data-holdfast-{i}" for i in range(3)))
     namespace.kubectl("scale", "statefulset/holdfast", "--replicas=3")
-    wait_until(lambda: not any(release.pod(i) in first for i in range(3)))
+    wait_until(lambda: not any(release.pod(i).uid in first for i in range(3)))
     for ordinal in range(3):
         release.wait_log(ordinal, "this member is waiting")
     assert not any("ready to serve" in release.pod(i).logs() for i in range(3))
@@ -184,7 +280,7 @@ def test_a_single_member_grows_and_never_bootstraps_again(release, namespace):
         load.check()
 
         namespace.helm("rollback", "holdfast", "1")
-        wait_until(lambda: len(namespace.get("pods")["items"]) == 1)
+        wait_until(lambda: len(namespace.pods()) == 1)
         release.delete_pods(0, volumes=True)
         release.wait_log(0, "this member is waiting")
         assert "ready to serve" not in release.pod(0).logs()
@@ -193,17 +289,18 @@ def test_a_single_member_grows_and_never_bootstraps_again(release, namespace):
         load.check()
 
 
-def test_an_upgrade_restarts_one_member_at_a_time(release, namespace, image):
-    release.apply()
+def test_an_upgrade_restarts_one_member_at_a_time(release, namespace):
+    site = namespace.cluster.site
+    release.apply(tls={"enabled": False})
     release.wait_healthy()
     assert "cannot change" in release.refusal(tls={"enabled": True, "existingSecret": "tls"})
     with Load(release) as load:
         release.apply(image={"tag": "next"})  # which cannot be pulled yet
         wait_until(lambda: release.pod(2).spec["containers"][0]["image"] == "holdfast:next")
         load.advance()
-        assert not may_evict(release, 0) and not any(release.pod(i).stopping.is_set() for i in (0, 1))
+        assert not may_evict(release, 0) and not any(release.pod(i).is_stopping for i in (0, 1))
         with timed("roll out an upgrade"):
-            namespace.cluster.images["holdfast:next"] = image[1]
+            site.load(site.images["holdfast"], "docker.io/library/holdfast:next")
             release.wait_healthy()
         load.check()
         wait_until(lambda: may_evict(release, 0))
@@ -239,7 +336,7 @@ def test_tls_and_authentication(release, tmp_path):
             certificate_issue(release, authority, "renewed")
             wait_until(lambda: all(map(serves_renewed, range(4))), "the certificate was not reloaded")
             load.check()
-    assert all(release.pod(i).containers[0].start_count == 1 for i in range(4))
+    assert all(release.pod(i).start_count == 1 for i in range(4))
     assert b"etcd_server_has_leader 1" in run(["curl", "-sSf", f"http://{release.pod(0).address}:2381/metrics"]).stdout
 
     def may_dial_peer_port(name):
@@ -251,8 +348,8 @@ def test_tls_and_authentication(release, tmp_path):
     assert release.post("auth/authenticate", {"name": "root", "password": release.password})[0] == 0
 
 
-def test_all_volumes_are_restored_from_the_backup(release, namespace, repository, image, tmp_path):
-    run([f"{image[1].root}/usr/local/bin/holdfastctl", "backup", "init", "--repository", repository("backup"),
+def test_all_volumes_are_restored_from_the_backup(release, namespace, repository, tmp_path):
+    run([HOLDFASTCTL, "backup", "init", "--repository", repository("backup"),
          "--keys", tmp_path / "members.keys", "--standby-keys", tmp_path / "backup.keys", "--recipient", RECIPIENT],
         env=s3.KEYS)
     put_secret(namespace, "keys", {"backup.keys": (tmp_path / "backup.keys").read_bytes()})
@@ -293,7 +390,7 @@ def test_two_members_and_a_witness(release, namespace, repository, tmp_path):
     release.password = generated_password(release)
     assert "Healthy: the witness can break a tie" in release.ctl("witness", "status")
     with Load(release) as load:
-        nodes = [kubelet.name for kubelet in namespace.cluster.kubelets]
+        nodes = [machine.name for machine in namespace.cluster.site.running()]
         namespace.kubectl("cordon", *nodes)
         try:
             namespace.kubectl("delete", "pod", "holdfast-0")

@@ -31,7 +31,7 @@ spec:
       securityContext: {runAsNonRoot: true, runAsUser: 1001, fsGroup: 1001, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: etcd
-          image: etcd
+          image: etcd:test
           command: [etcd, --name=$(POD), --data-dir=/bitnami/etcd/data, --initial-cluster-token=etcd-cluster-k8s,
                     "--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://$(POD).DOMAIN:2379",
                     "--listen-peer-urls=http://0.0.0.0:2380", "--initial-advertise-peer-urls=http://$(POD).DOMAIN:2380",
@@ -46,9 +46,10 @@ spec:
 
 
 def test_the_chart_takes_over_the_volumes(namespace, tmp_path):
-    namespace.cluster.images["etcd"] = images.of_programs(str(tmp_path / "image"), Etcd.program)
+    namespace.cluster.site.load(images.of_programs(tmp_path, "etcd", [Etcd.program]))
     release = Release(namespace, "shop-etcd")
-    release.values = {"fullnameOverride": "shop-etcd", "podSecurityContext": {"runAsUser": 1001, "fsGroup": 1001}}
+    release.values = {"fullnameOverride": "shop-etcd", "podSecurityContext": {"runAsUser": 1001, "fsGroup": 1001},
+                      "tls": {"enabled": False}, "peerServices": False}
     members = ",".join(f"shop-etcd-{i}=http://shop-etcd-{i}.DOMAIN:2380" for i in range(3))
     manifests = ETCD.replace("MEMBERS", members).replace("DOMAIN", release.member_domain)
     namespace.kubectl("apply", "--filename=-", stdin=manifests)
@@ -57,7 +58,7 @@ def test_the_chart_takes_over_the_volumes(namespace, tmp_path):
         assert "does not belong to this chart" in release.refusal()
         with timed("move from etcd"):
             namespace.kubectl("delete", "--filename=-", stdin=manifests)
-            wait_until(lambda: not namespace.get("pods")["items"])
+            wait_until(lambda: not namespace.pods())
             release.apply()
             release.wait_healthy()
         load.check()

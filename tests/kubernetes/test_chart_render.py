@@ -25,6 +25,7 @@ COMMON = {
     "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}, "interval": "30s"},
     "prometheusRule": {"enabled": True, "labels": {"release": "prometheus"}},
     "resources": {"limits": {"memory": "2Gi"}},
+    "nodeSpread": "preferred",
     "zoneSpread": "required",
     "podAnnotations": {"a": "b"},
     "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
@@ -51,6 +52,7 @@ GENERATED = {
 EXISTING = {
     **COMMON,
     "fullnameOverride": "etcd",
+    "peerServices": False,
     "tls": {"enabled": True, "existingSecret": "tls", "clientCertAuth": False},
     "auth": {"enabled": True, "existingSecret": "root", "passwordKey": "password"},
     "serviceAccount": {"existingName": "default"},
@@ -61,7 +63,8 @@ EXISTING = {
 }
 OWN_ISSUER = {"replicas": 1, "tls": {"enabled": True, "certManager": {
     "enabled": True, "issuerRef": {"name": "vault", "kind": "ClusterIssuer"}}}}
-CASES = {"defaults": {}, "generated": GENERATED, "existing": EXISTING, "own issuer": OWN_ISSUER}
+CASES = {"defaults": {}, "generated": GENERATED, "existing": EXISTING, "own issuer": OWN_ISSUER,
+         "plaintext": {"tls": {"enabled": False}}}
 
 
 def template(values, release="holdfast", namespace="storage", chart=CHART, check=True):
@@ -174,7 +177,8 @@ def test_members_count_until_their_list_is_deleted(namespace):
     assert replica_count(namespace) == 3
 
     namespace.helm("uninstall", "holdfast")
-    assert "registered like holdfast-0=http://" in release.refusal(tls={"enabled": True, "existingSecret": "tls"})
+    for change in {"tls": {"enabled": False}}, {"peerServices": False}:
+        assert "registered like holdfast-0=https://" in release.refusal(**change)
     assert "an earlier installation had 3 members" in release.refusal(replicas=1)
     namespace.kubectl("delete", "configmap/holdfast-members-3")
     release.apply(replicas=1)
@@ -222,9 +226,8 @@ def test_addresses_use_the_cluster_domain():
     ({"backup": {"repository": "exec:script"}}, "repository"),
     ({"replicas": 2}, "without a witness"),
     ({"witness": {"repository": "s3://b/w"}}, "even number"),
-    ({"tls": {"enabled": True}}, "needs either"),
-    ({"tls": {"enabled": True, "existingSecret": "tls", "certManager": {"enabled": True}}}, "needs either"),
-    ({"tls": {"existingSecret": "tls"}}, "need tls.enabled"),
+    ({"tls": {"enabled": True, "existingSecret": "tls", "certManager": {"enabled": True}}}, "not both"),
+    ({"tls": {"enabled": False, "existingSecret": "tls"}}, "need tls.enabled"),
     ({"auth": {"existingSecret": "root"}}, "needs auth.enabled"),
     ({"backup": {"keysSecret": "keys"}}, "needs backup.repository"),
     ({"backup": {"repository": "s3://b/p", "keysSecret": "keys", "restoreIfEmpty": False}}, "must decrypt"),
@@ -278,5 +281,6 @@ def test_the_packaged_chart_works_as_a_subchart(tmp_path):
         {"name": "holdfast", "version": parent["version"], "alias": "etcd", "condition": "etcd.enabled"}]}
     (tmp_path / "Chart.yaml").write_text(yaml.safe_dump(parent))
     objects = render({"global": {"anything": 1}, "etcd": {**GENERATED, "enabled": True}}, release="shop", chart=tmp_path)
-    assert [found["metadata"]["name"] for found in of_kind(objects, "Service")] == ["shop-etcd", "shop-etcd-headless"]
+    assert [found["metadata"]["name"] for found in of_kind(objects, "Service")] == [
+        "shop-etcd", "shop-etcd-headless", *(f"shop-etcd-{i}" for i in range(4))]
     assert of_kind(objects, "PrometheusRule")[0]["spec"]["groups"][0]["rules"]

@@ -25,10 +25,12 @@ small: e2e-tools ## end-to-end tests on one core with little memory and disk: T=
 test-upgrade: e2e-tools ## rolling upgrade, rollback and upgrade again, under load
 	@$(PYTEST) tests/e2e/test_upgrade.py
 
-test-kubernetes: image ## the Helm chart and kubeadm, with the pods run from the image; needs root: T=FILE
-	@tools/make/deps test kubernetes
+test-kubernetes: image ## the Helm chart and kubeadm, on real Kubernetes nodes; needs root: T=FILE
+	@tools/make/deps build test kubernetes
+	+@$(BUILD) binaries
 	@PYTHONPATH=tests python3 -B -c 'from harness import s3; s3.build()'
 	@HOLDFAST_BUILD=$(B) tests/kubernetes/run tests/kubernetes/$(T)
+	@$(if $(T),,HOLDFAST_BUILD=$(B) tests/kubernetes/run tests/kubelet)
 
 test-browser: ## the console and the example forum in headless Chromium: T=FILE
 	@tools/make/deps build test browser

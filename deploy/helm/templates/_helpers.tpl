@@ -22,12 +22,32 @@ keeps long names distinct. */}}
 {{ include "holdfast.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* Likewise, in its peer URL. */}}
+{{- define "holdfast.peerDomain" -}}
+{{ .Values.peerServices | ternary (printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain) (include "holdfast.memberDomain" .) }}
+{{- end }}
+
+{{/* The names in the members' certificate, which also covers members that are added later. localhost is
+for kubectl port-forward. */}}
+{{- define "holdfast.dnsNames" -}}
+{{- $name := include "holdfast.name" . -}}
+- "*.{{ include "holdfast.memberDomain" . }}"
+{{- range $ordinal, $_ := include "holdfast.sizes" . | splitList " " }}
+- {{ $name }}-{{ $ordinal }}.{{ include "holdfast.peerDomain" $ }}
+{{- end }}
+- {{ include "holdfast.clientHost" . }}
+- {{ $name }}.{{ .Release.Namespace }}.svc
+- {{ $name }}.{{ .Release.Namespace }}
+- {{ quote $name }}
+- localhost
+{{- end }}
+
 {{/* --initial-cluster. Takes a list of the root context and the number of members. */}}
 {{- define "holdfast.members" -}}
 {{- $root := first . -}}
 {{- range until (int (last .)) -}}
 {{- $pod := printf "%s-%d" (include "holdfast.name" $root) . -}}
-{{ if . }},{{ end }}{{ $pod }}={{ include "holdfast.scheme" $root }}://{{ $pod }}.{{ include "holdfast.memberDomain" $root }}:2380
+{{ if . }},{{ end }}{{ $pod }}={{ include "holdfast.scheme" $root }}://{{ $pod }}.{{ include "holdfast.peerDomain" $root }}:2380
 {{- end -}}
 {{- end }}
 

@@ -51,12 +51,7 @@ spec:
   usages: [digital signature, server auth, client auth]
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   dnsNames:
-    - "*.{{ include "holdfast.memberDomain" . }}" # also covers members that are added later
-    - {{ include "holdfast.clientHost" . }}
-    - {{ $name }}.{{ .Release.Namespace }}.svc
-    - {{ $name }}.{{ .Release.Namespace }}
-    - {{ $name }}
-    - localhost # for kubectl port-forward
+    {{- include "holdfast.dnsNames" . | nindent 4 }}
     {{- range .Values.tls.certManager.extraDnsNames }}
     - {{ quote . }}
     {{- end }}

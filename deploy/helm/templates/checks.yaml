@@ -9,8 +9,8 @@
 {{- if and .Values.witness.repository (eq (mod $replicas 2) 1) (not (int .Values.scaleDownTo)) }}
 {{- fail "a witness needs an even number of replicas, such as 2 or 4" }}
 {{- end }}
-{{- if and $tls.enabled (eq (empty $tls.existingSecret) (not $tls.certManager.enabled)) }}
-{{- fail "tls.enabled needs either tls.existingSecret or tls.certManager.enabled" }}
+{{- if and $tls.existingSecret $tls.certManager.enabled }}
+{{- fail "set either tls.existingSecret or tls.certManager.enabled, not both" }}
 {{- end }}
 {{- if and (not $tls.enabled) (or $tls.existingSecret $tls.certManager.enabled) }}
 {{- fail "tls.existingSecret and tls.certManager.enabled need tls.enabled" }}
@@ -50,7 +50,7 @@
 {{- $listed = int $size }}
 {{- $members := dig "data" "INITIAL_CLUSTER" "" . }}
 {{- if ne $members (include "holdfast.members" (list $ $size)) }}
-{{- fail (printf "tls.enabled and clusterDomain cannot change, because the members are registered like %s: install a new release and migrate to it, or start afresh by uninstalling this one and deleting its volumes and the ConfigMap %s" ($members | splitList "," | first) .metadata.name) }}
+{{- fail (printf "tls.enabled, peerServices and clusterDomain cannot change, because the members are registered like %s: install a new release and migrate to it, or start afresh by uninstalling this one and deleting its volumes and the ConfigMap %s" ($members | splitList "," | first) .metadata.name) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -34,11 +34,12 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       topologySpreadConstraints:
-        {{- range $key, $isRequired := dict "kubernetes.io/hostname" true "topology.kubernetes.io/zone" (eq .Values.zoneSpread "required") }}
+        {{- range $key, $isRequired := dict "kubernetes.io/hostname" (eq .Values.nodeSpread "required") "topology.kubernetes.io/zone" (eq .Values.zoneSpread "required") }}
         - topologyKey: {{ $key }}
           maxSkew: 1
           whenUnsatisfiable: {{ $isRequired | ternary "DoNotSchedule" "ScheduleAnyway" }}
-          nodeTaintsPolicy: Honor
+          {{- /* A failed node is tainted. Unless it still counts, its member moves in with another one. */}}
+          nodeTaintsPolicy: {{ eq $key "kubernetes.io/hostname" | ternary "Ignore" "Honor" }}
           labelSelector:
             matchLabels:
               {{- include "holdfast.memberLabels" $ | nindent 14 }}
@@ -49,12 +50,13 @@ spec:
           command: [holdfastd]
           args:
             - --name=$(POD_NAME)
+            - --host-id=$(NODE_NAME)
             - --zone=$(ZONE)
             - --data-dir=/var/lib/holdfast/data
             - --listen-client-urls={{ $scheme }}://0.0.0.0:2379
             - --advertise-client-urls={{ $scheme }}://$(POD_NAME).{{ $domain }}:2379
             - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
-            - --initial-advertise-peer-urls={{ $scheme }}://$(POD_NAME).{{ $domain }}:2380
+            - --initial-advertise-peer-urls={{ $scheme }}://$(POD_NAME).{{ include "holdfast.peerDomain" . }}:2380
             - --initial-cluster=$(INITIAL_CLUSTER)
             - --if-empty={{ if and .Values.backup.repository .Values.backup.restoreIfEmpty }}restore{{ else }}join{{ end }}
             - --listen-metrics-urls=http://0.0.0.0:2381
@@ -93,6 +95,9 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
             - name: ZONE # empty before Kubernetes 1.35
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}

@@ -14,3 +14,7 @@ spec:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
         capabilities: {drop: [ALL]}
+      volumeMounts:
+        - {name: tmp, mountPath: /tmp} # where `restore` and `backup drill` replay the archive
+  volumes:
+    - {name: tmp, emptyDir: {}}
