@@ -190,7 +190,7 @@ def test_failed_upgrade_is_rolled_back(site, tag):
         assert re.search(rf"etcd +cp1 +{tag} +3.6.5-0", plan), "it ignores imageTag, as the documentation says"
         output = upgrade(machine, "apply", patches=None, timeout="20s", succeeds=False)
         assert "rolled the state back to pre-upgrade state" in output
-        assert any("server.key: Permission denied" in pod.logs() for pod in machine.kubelet.history)
+        assert any("/var/lib/etcd/member: Permission denied" in pod.logs() for pod in machine.kubelet.history)
         assert machine.etcd_pod().spec["containers"][0]["image"] == f"{REPOSITORY}/etcd:{tag}"
         writer.check(machine)
 
