@@ -90,7 +90,7 @@ class Client(Etcd3Client):
                     raise Etcd3Exception(error, error)
             except requests.RequestException as failure:
                 error = str(failure)
-                if "CERTIFICATE" in error:  # rarely passes by itself, but another member's may be valid
+                if "CERTIFICATE" in error:  # rarely transient, but another member's may be valid
                     warnings.warn(error)
             if time.monotonic() > deadline:
                 raise ConnectionFailedError(error, error)

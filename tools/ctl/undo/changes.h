@@ -1,6 +1,6 @@
 /* changes.h: reads the changes for a plan, from the cluster's own history or from the archive.
  *
- * The cluster is quicker and needs no keys, but only the archive has users, exact times and
+ * The cluster is quicker and needs no keys, but only the archive records users, exact times and
  * compacted revisions.
  *
  * Thread: main; blocking. Errors: false, rather than an incomplete list. */
