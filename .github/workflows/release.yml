@@ -70,6 +70,6 @@ jobs:
           helm push "holdfast-$version.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
       - name: Create the release
         run: |
-          [[ $GITHUB_REF_NAME == v0.* ]] && prerelease=true || prerelease=false
+          [[ $GITHUB_REF_NAME == *-* ]] && prerelease=true || prerelease=false
           gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease=$prerelease \
             --notes "See CHANGELOG.md for the changes." ./*

@@ -5,7 +5,7 @@
 name: holdfast
 
 x-member: &member
-  image: holdfast:0.9.0
+  image: holdfast:1.0.0-rc.1
   read_only: true
   restart: on-failure
   healthcheck:

@@ -4,7 +4,7 @@
 # CC, AR, PKG_CONFIG, CPPFLAGS, CFLAGS, LDFLAGS and LDLIBS belong to the user, in the environment or on
 # the command line. The makefiles add to the ALL_ variables instead.
 
-VERSION := 0.9.0
+VERSION := 1.0.0-rc.1
 PROGRAMS := holdfastd holdfastctl holdfast-bench holdfast-check holdfast-demo
 
 PKG_CONFIG ?= pkg-config
