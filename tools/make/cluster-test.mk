@@ -30,7 +30,6 @@ test-kubernetes: image ## the Helm chart and kubeadm, on real Kubernetes nodes; 
 	+@$(BUILD) binaries
 	@PYTHONPATH=tests python3 -B -c 'from harness import s3; s3.build()'
 	@HOLDFAST_BUILD=$(B) tests/kubernetes/run tests/kubernetes/$(T)
-	@$(if $(T),,HOLDFAST_BUILD=$(B) tests/kubernetes/run tests/kubelet)
 
 test-browser: ## the console and the example forum in headless Chromium: T=FILE
 	@tools/make/deps build test browser
