@@ -38,7 +38,7 @@ test-browser: ## the console and the example forum in headless Chromium: T=FILE
 
 # ---- jepsen/README.md ----
 
-.PHONY: jepsen-bin jepsen jepsen-etcd jepsen-upgrade jepsen-operator jepsen-mutants
+.PHONY: jepsen-bin jepsen jepsen-endurance jepsen-etcd jepsen-upgrade jepsen-operator jepsen-mutants
 
 JEPSEN_GO := $(addprefix $(B)/jepsen/,porcupine load-go)
 $(JEPSEN_GO): $(B)/jepsen/%: $(wildcard jepsen/porcupine/* jepsen/load-go/*)
@@ -55,6 +55,12 @@ JEPSEN_RUN = HOLDFAST_BUILD=$(B) jepsen/run --seed $(or $(SEED),1) --faults '$(F
 
 jepsen: jepsen-bin ## inject faults and check histories for 10 minutes: HOURS= FAULTS= WORKLOADS= WAN=1
 	@$(JEPSEN_RUN)
+
+# This seed enables TLS, authentication, the archive, standbys and the Go client.
+jepsen-endurance: SEED  := 3
+jepsen-endurance: HOURS := 2
+jepsen-endurance: jepsen-bin ## one cluster for HOURS=2, whose memory, descriptors and disk use must stay flat
+	@$(JEPSEN_RUN) --endurance --nodes 3 --pace-ms 30
 
 jepsen-etcd: jepsen-bin peers ## the same with etcd, as a control
 	@$(JEPSEN_RUN) --etcd build/peers/etcd
