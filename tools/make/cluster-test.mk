@@ -98,6 +98,7 @@ conformance-cli: peers
 	@tests/interop/cli/run $(B)/holdfastctl
 
 conformance-clients:
+	@tools/make/deps protoc
 	@tests/interop/clients/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
 
 conformance-recipes:
