@@ -99,6 +99,7 @@ void raft_on_snapshot_installed(struct raft *r, struct raft_pos pos,
         return;
     if (r->role != RAFT_FOLLOWER)
         raft_become_follower(r, r->term, 0);
+    r->has_requested_votes = false; /* late votes were for another log and configuration */
     uint64_t term;
     bool is_kept = raft_log_term(&r->log, pos.index, &term) && term == pos.term;
     raft_log_reset_to(&r->log, pos, is_kept);

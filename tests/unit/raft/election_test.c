@@ -163,6 +163,19 @@ Test(raft_election, a_late_vote_does_not_count_once_the_term_has_a_leader)
     rig_close(&rig);
 }
 
+Test(raft_election, a_late_vote_does_not_count_after_a_snapshot)
+{
+    struct rig rig = candidate();
+    struct raft_event event = { .type = RAFT_EV_SNAPSHOT_INSTALLED };
+    event.snapshot_installed.pos = (struct raft_pos){ .term = 2, .index = 20 };
+    event.snapshot_installed.config = raft_config_in_force(rig.raft);
+    rig.commit_seen = 20;
+    cr_assert_eq(rig_step(&rig, event), RAFT_OK);
+    respond(&rig, 3, 2, false, true);
+    cr_assert_eq(role_of(&rig), RAFT_FOLLOWER);
+    rig_close(&rig);
+}
+
 Test(raft_election, a_split_vote_is_retried_at_once)
 {
     struct rig rig = candidate();
