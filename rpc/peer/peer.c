@@ -597,7 +597,7 @@ void peer_net_send_forward_query(struct peer_net *net, uint64_t member,
     struct peer_conn *c = conn_to(net, member);
     if (c)
         IGNORE(peer_conn_queue(c, peer_encode_forward_query(query)),
-               "counted; the requests will time out");
+               "counted; the query is repeated");
 }
 
 void peer_net_send_forward_query_result(struct peer_net *net, uint64_t member,
@@ -606,7 +606,7 @@ void peer_net_send_forward_query_result(struct peer_net *net, uint64_t member,
     struct peer_conn *c = conn_to(net, member);
     if (c)
         IGNORE(peer_conn_queue(c, peer_encode_forward_query_result(result)),
-               "counted; the requests will time out");
+               "counted; the query is repeated");
 }
 
 bool peer_net_send_rpc_request(struct peer_net *net, uint64_t member,

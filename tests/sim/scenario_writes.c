@@ -241,6 +241,26 @@ static void inject_fault(struct scenario_run *s, uint32_t leader)
     }
 }
 
+/* The two directions of a link reconnect independently, so the leader may be unable to respond when
+ * the follower asks about its lost writes. */
+static void test_lost_forward(struct scenario_run *s)
+{
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t follower = scenario_other(s, leader, leader);
+    for (int version = 1; version <= RETRIED; version++) {
+        scenario_block(s, follower, leader);
+        struct scenario_op *put = scenario_begin_put(s, follower, "key", "value");
+        scenario_advance(s, 10);
+        sim_net_reset(&s->sim->net, leader, follower);
+        scenario_unblock_all(s);
+        const struct scenario_response *response = scenario_await(s, put);
+        scenario_expect(s, response->is_ok, "put %d failed: %s", version, response->text);
+        scenario_expect(s, scenario_get(s, leader, "key").version == version,
+                        "put %d was not applied exactly once", version);
+    }
+}
+
 /* etcd 14890, 18424: client libraries retried a transaction after its response was lost, and it ran
  * twice. Clients are responsible for their own retries, but members that forward and retry on their
  * behalf must not do the same: a request takes effect at most once, and exactly once if it was
@@ -629,6 +649,7 @@ const struct scenario scenarios_of_writes[] = {
     { "etcd-18667", "a transaction that reads a compacted revision fails on all members",
       test_18667, 0 },
     { "etcd-14890", "no request takes effect twice", test_14890, 0 },
+    { "lost-forward", "a write that is lost with a link is sent again", test_lost_forward, 0 },
     { "snapshot-during-writes", "one snapshot suffices while writes continue",
       test_snapshot_during_writes, 0 },
     { "huge-delete", "a delete may be larger than memory", test_huge_delete, 0 },
