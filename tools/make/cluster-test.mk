@@ -88,6 +88,7 @@ compatibility: all ## regenerate the pages that list flags, methods, metrics and
 	@tests/interop/compatibility/flags --build $(B)
 
 conformance: deps all ## test with other projects' suites and clients: all, or SUITE=common
+	@tools/make/deps conformance
 	+@$(MAKE) --no-print-directory -j1 $(addprefix conformance-,$(or $(SUITE),$(SUITES)))
 
 conformance-common:
@@ -98,11 +99,9 @@ conformance-cli: peers
 	@tests/interop/cli/run $(B)/holdfastctl
 
 conformance-clients:
-	@tools/make/deps protoc
 	@tests/interop/clients/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
 
 conformance-recipes:
-	@tools/make/deps venv
 	@$(PYTEST) tests/interop/recipes
 
 conformance-gateway: peers
