@@ -309,6 +309,8 @@ size_t http1_recv(struct http1 *h, struct slice bytes)
     if (h->closing || h->is_last)
         return size;
     conn_suspend_input(h->conn);
+    h->since_ms = conn_now_ms(h->conn);
+    conn_wake_by(h->conn, h->since_ms + HTTP_STALL_MS);
     return taken;
 }
 
@@ -365,10 +367,23 @@ void http1_shutdown(struct http1 *h)
     conn_close_when_sent(h->conn);
 }
 
+/* A full backlog stops reading, which hides a disconnect, and a watch's response never ends. So
+ * pipelined requests are eventually discarded, for the client to retry (RFC 9112 §9.3.2). */
+static uint64_t pipeline_time(struct http1 *h, uint64_t now_ms)
+{
+    if (now_ms < h->since_ms + HTTP_STALL_MS)
+        return h->since_ms + HTTP_STALL_MS;
+    h->is_last = true;
+    conn_resume_input(h->conn);
+    return UINT64_MAX;
+}
+
 /* Times out a request that makes no progress. A client may stay silent once its response has
  * started, as with a watch, or on a WebSocket. */
 uint64_t http1_time(struct http1 *h, uint64_t now_ms)
 {
+    if (h->http.request_ended && h->conn->suspended)
+        return pipeline_time(h, now_ms);
     bool receives = h->http.head.size > 0 && !h->http.request_ended;
     if (h->http.status != 0 || h->http.request_ended || h->websocket)
         return UINT64_MAX;

@@ -8,8 +8,8 @@
  * Owner:    the session belongs to its connection.
  * Thread:   the event loop.
  * Bounds:   a head over HTTP_HEAD_BYTES_MAX gets a 431. Pipelined requests wait in the connection's
- *           backlog. The connection is closed after HTTP1_IDLE_MS between requests. conn.h handles
- *           clients that stop reading.
+ *           backlog, for HTTP_STALL_MS per response. The connection is closed after HTTP1_IDLE_MS
+ *           between requests. conn.h handles clients that stop reading.
  * Errors:   invalid HTTP gets a 400 and closes the connection. So does anything that a proxy might
  *           frame differently: a bare CR or LF, a folded header, a repeated Host, or any
  *           Transfer-Encoding other than a single "chunked" without Content-Length. */

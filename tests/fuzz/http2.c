@@ -135,6 +135,11 @@ static void run(struct slice input)
         turns();
         fake_net_advance(&net, delay_ms);
     }
+    /* With a full backlog, the server sees the end of the stream only once it reads again. */
+    for (int i = 0; i < TURNS && net.streams[fd].open && !net.streams[fd].recv; i++) {
+        fake_net_advance(&net, HTTP_STALL_MS);
+        turns();
+    }
     if (net.streams[fd].open)
         fake_net_eof(&net, fd);
     turns();

@@ -303,6 +303,22 @@ Test(http1, pipelined_input_is_bounded)
     client_close(fd);
 }
 
+Test(http1, pipelined_input_does_not_hide_a_disconnect)
+{
+    int fd = client_open();
+    send_text(fd, "GET /wait HTTP/1.1\r\n\r\n");
+    while (fake_net_deliver(&net, fd, slice_of_text("GET /none HTTP/1.1\r\n\r\n")))
+        turns();
+    fake_net_advance(&net, HTTP_STALL_MS);
+    turns();
+    fake_net_advance(&net, 1);
+    cr_assert(net.streams[fd].open, "the first request may take any time");
+    fake_net_eof(&net, fd);
+    turns();
+    cr_assert_not(net.streams[fd].open);
+    client_close(fd);
+}
+
 Test(http1, request_and_response_may_stream_concurrently)
 {
     int fd = client_open();
