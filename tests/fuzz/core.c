@@ -284,8 +284,8 @@ static void snapshot_installed(struct core *c, uint8_t argument)
     if (err != RAFT_OK) {
         ASSERT(err == RAFT_E_STATE);
         c->rig.commit_seen = seen;
-    } else {
-        c->applied = c->flushed = pos.index > c->applied ? pos.index : c->applied;
+    } else if (pos.index > c->applied) {
+        c->applied = c->flushed = pos.index;
     }
 }
 

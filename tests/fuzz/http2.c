@@ -63,7 +63,10 @@ static struct gateway gateway;
 
 static void on_request(struct http_request *h)
 {
-    gateway_on_request(&gateway, h);
+    if (slice_has_prefix(http_path(h), slice_of_text("/v3/")))
+        gateway_on_request(&gateway, h);
+    else
+        http_respond_text(h, 404, NULL, NULL, slice_of_text("Not Found"));
 }
 
 static const struct http_env http = { .on_request = on_request };
