@@ -45,6 +45,15 @@ def reset(machine):
     wait_until(lambda: "RUNNING" not in machine.ctr("tasks", "list"), "the static pods did not stop")
 
 
+def wait_reconnected(machine):
+    """The API server has a client for each resource, which may still be backing off when /readyz succeeds."""
+    core, rbac, system = "/api/v1", "/apis/rbac.authorization.k8s.io/v1", "namespaces/kube-system"
+    for path in (f"{core}/nodes", f"{core}/{system}/pods", f"{core}/{system}/configmaps", f"{rbac}/clusterroles",
+                 f"{rbac}/clusterrolebindings", f"{rbac}/{system}/roles", f"{rbac}/{system}/rolebindings"):
+        wait_until(lambda: machine.api.call("GET", f"{path}/absent")[0] == 404, f"{path} did not recover")
+    wait_until(lambda: machine.api.call("GET", "/readyz")[0] == 200, "the API server did not recover")
+
+
 def set_image(machine, tag):
     """Edits the ClusterConfiguration that the cluster stores."""
     machine.site.load(machine.site.images["holdfast"], f"{REPOSITORY}/etcd:{tag}")
@@ -171,7 +180,7 @@ def test_failed_upgrade_is_rolled_back(empty_site):
         wait_until(lambda: machine.container("etcd") not in (None, container))
         writer.check(machine)
 
-        wait_until(lambda: machine.api.call("GET", "/readyz")[0] == 200, "the API server did not recover")
+        wait_reconnected(machine)
         upgrade(machine, "apply", version=OLD)  # only Holdfast
         assert machine.image_of("etcd") == f"{REPOSITORY}/etcd:{NEXT_TAG}"
         writer.check(machine)
@@ -208,7 +217,7 @@ def test_switch_from_etcd(empty_site):
         writer.check(*machines)
         assert all(any(machine.path("/var/lib/etcd").glob("member.old-*")) for machine in machines)
 
-        wait_until(lambda: first.api.call("GET", "/readyz")[0] == 200, "the API server did not recover")
+        wait_reconnected(first)
         set_image(first, NEXT_TAG)
         upgrade(second, "node")
         assert second.image_of("etcd") == f"{REPOSITORY}/etcd:{NEXT_TAG}"
