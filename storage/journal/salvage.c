@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "base/sort.h"
 #include "storage/journal/internal.h"
 
@@ -188,13 +189,16 @@ static enum journal_err segment_add(struct journal *j)
     return JOURNAL_OK;
 }
 
-/* Builds a batch with a write number above any found in a header or the watermark. */
+/* Returns a write number above any found in a header or the watermark, or 0 if there is none. */
+static uint64_t number_next(const struct journal_scan *scan)
+{
+    return 1 + max_u64(scan->known_durable, scan->newest_header);
+}
+
 static uint64_t batch_build(struct salvage *s)
 {
     struct journal *j = s->j;
-    uint64_t newest = s->scan.known_durable;
-    if (s->scan.newest_header > newest)
-        newest = s->scan.newest_header;
+    uint64_t number = number_next(&s->scan);
     uint8_t *to = j->buffer + JOURNAL_ALIGN_BYTES + journal_batch_entries_at(&j->owner);
     uint8_t *at = to;
     for (size_t i = 0; i < s->recovery->entry_count; i++) {
@@ -204,11 +208,11 @@ static uint64_t batch_build(struct salvage *s)
     }
     bool is_encrypted = j->owner.cipher && at > to;
     const struct journal_batch_header header = {
-        .number = newest + 1,
+        .number = number,
         .generation = j->generation,
         .hard = s->hard,
         .prev = s->flushed,
-        .known_durable = newest,
+        .known_durable = number - 1,
         .entry_count = (uint32_t)s->recovery->entry_count,
         .payload_bytes = (uint32_t)(at - to) + (is_encrypted ? CIPHER_BYTES : 0),
         .is_encrypted = is_encrypted,
@@ -243,6 +247,9 @@ static enum journal_err batch_write(struct salvage *s)
 static enum journal_err rebuild(struct salvage *s)
 {
     struct journal *j = s->j;
+    if (number_next(&s->scan) == 0)
+        return FAIL(s->scan.error, JOURNAL_E_CORRUPT,
+                    "the journal has an impossible write number; %s", journal_hint);
     files_close(j);
     struct journal_page hard = { .a = s->hard.term, .b = s->hard.vote };
     enum journal_err err = journal_dir_begin(j);
