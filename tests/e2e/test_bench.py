@@ -187,7 +187,7 @@ def test_overload_rejects_requests_but_keeps_the_leader():
     """Sends 20,000 concurrent puts to a leader that queues 8,192. Some succeed and some are rejected, but all
     get a response, and no follower starts an election."""
     long_timeouts = ["--heartbeat-interval", "300", "--election-timeout", "3000"]  # bench and members share the cores
-    with Cluster(3, long_timeouts) as cluster:
+    with Cluster(3, [*long_timeouts, "--max-open-calls=50000"]) as cluster:
         cluster.start()
         leader = leader_of(cluster)
         term = status(leader)["raftTerm"]

@@ -196,7 +196,8 @@ def test_a_renewal_does_not_wait_for_the_permission_checks_of_a_closed_connectio
             flood.sendall(calls(
                 3000, fields("Lease/LeaseKeepAlive") + b"\0\x05token" + hpack_length(len(token)) + token,
                 message(pb.LeaseKeepAliveRequest(ID=101))))
-            wait_until(lambda: metric(node, "holdfast_calls_open") > 2000, "the flood did not arrive")
+            enough = min(2000, metric(node, "holdfast_calls_max") // 3)  # a connection gets about 40%
+            wait_until(lambda: metric(node, "holdfast_calls_open") > enough, "the flood did not arrive")
         assert post(c, "/v3/lease/keepalive", {"ID": 102}, ben)["result"]["TTL"] == "3600"
 
 

@@ -11,6 +11,7 @@ import pytest
 from harness.cluster import READY, STOPPED, WAIT_S, Cluster, Node, wait_until
 from harness.metrics import metric
 from harness.rpc import Client, Put, send_all
+from harness.small_machine import REQUEST_MEMORY
 
 
 class FewThreadsNode(Node):
@@ -29,7 +30,7 @@ class FewThreadsNode(Node):
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root to become another user")
 @pytest.mark.parametrize("engine", ["auto", "epoll"])
 def test_a_member_works_with_one_thread_for_each_pool(engine):
-    with Cluster(1, ["--io-engine", engine], node_class=FewThreadsNode) as cluster:
+    with Cluster(1, ["--io-engine", engine, REQUEST_MEMORY], node_class=FewThreadsNode) as cluster:
         node = cluster.start().nodes[0]
         with Client(node.endpoint) as client:
             send_all(client.kv.Put, [Put(key=b"k%d" % i, value=bytes(40000)) for i in range(1000)])
