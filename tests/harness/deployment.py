@@ -14,7 +14,8 @@ IS_ROOT = os.geteuid() == 0
 UNSHARE = ["unshare", *([] if IS_ROOT else ["--map-root-user"]), "--net", "--mount-proc", "--pid", "--kill-child"]
 PATH = f"/srv/bin:/usr/sbin:{os.environ['PATH']}"
 # A reader repeats such a command until the cluster has reached the state that the guide describes.
-QUERY = re.compile(r"holdfastctl (--context \S+ )?(doctor|survive|get|blame|history|standby (status|lost)|alarm list|undo$)\b")
+QUERY = re.compile(
+    r"tail |holdfastctl (--context \S+ )?(doctor|survive|get|blame|history|standby (status|lost)|alarm list|undo$)\b")
 
 
 def is_supported():
