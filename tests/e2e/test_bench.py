@@ -10,6 +10,7 @@ import pytest
 
 from harness.cluster import BUILD, WAIT_S, Cluster, holdfastctl, leader_of, run, status
 from harness.rpc import Client
+from harness.small_machine import OPEN_CALLS
 
 BENCH = os.path.join(BUILD, "holdfast-bench")
 KEYS = 300
@@ -187,7 +188,7 @@ def test_overload_rejects_requests_but_keeps_the_leader():
     """Sends 20,000 concurrent puts to a leader that queues 8,192. Some succeed and some are rejected, but all
     get a response, and no follower starts an election."""
     long_timeouts = ["--heartbeat-interval", "300", "--election-timeout", "3000"]  # bench and members share the cores
-    with Cluster(3, [*long_timeouts, "--max-open-calls=50000"]) as cluster:
+    with Cluster(3, [*long_timeouts, OPEN_CALLS]) as cluster:
         cluster.start()
         leader = leader_of(cluster)
         term = status(leader)["raftTerm"]

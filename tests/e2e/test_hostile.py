@@ -15,6 +15,7 @@ from harness.http2 import (ACK, DATA, GRPC, HTTP, POST, RESET, SETTINGS, WINDOW_
                            fields, frame, message, path, raw, read_all, read_exactly)
 from harness.metrics import MB, anon_bytes, metric
 from harness.protobuf import chunk_of
+from harness.small_machine import OPEN_CALLS
 
 NEWEST_FIELD = b"\xbe"  # refers to the newest entry in the HPACK table
 KEYS = 5000  # 1,000 bytes each
@@ -42,7 +43,7 @@ def witness_is_served(node):
 
 @pytest.fixture(scope="module")
 def node():
-    with Cluster(1, ["--bcrypt-cost", "7"]) as cluster:
+    with Cluster(1, ["--bcrypt-cost", "7", OPEN_CALLS]) as cluster:
         node = cluster.start().nodes[0]
         fill(node)
         node.idle_bytes = anon_bytes(node)
