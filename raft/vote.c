@@ -81,6 +81,9 @@ void raft_on_vote(struct raft *r, const struct raft_msg *msg)
         raft_vote_reject(r, msg);
         return;
     }
+    /* The vote itself would not follow, so the candidate could only split the remaining votes. */
+    if (msg->vote.pre_vote && raft_disk_is_stalled(r))
+        return;
     if (msg->vote.pre_vote) { /* a pre-vote promises nothing, so it needs no disk write */
         push_result(r, msg, msg->term, true);
         raft_election_yield_to(r, msg);

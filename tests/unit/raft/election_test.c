@@ -176,6 +176,24 @@ Test(raft_election, a_late_vote_does_not_count_after_a_snapshot)
     rig_close(&rig);
 }
 
+Test(raft_election, a_member_with_a_stalled_disk_grants_no_pre_vote)
+{
+    struct rig rig = rig_defaults();
+    rig.start.hard.term = 1;
+    rig_open(&rig, "1");
+    cr_assert_eq(rig_append(&rig, 1, (struct raft_pos){ 1, 1 }, "1", 0, 64), RAFT_OK);
+    rig_tick(&rig, RAFT_STALL_TIMEOUTS * 100 - 1);
+    request(&rig, 3, 2, true, 2);
+    cr_assert(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 3)->vote_result.granted, "it is only slow");
+    rig_tick(&rig, 1);
+    request(&rig, 3, 2, true, 2);
+    cr_assert_null(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 3));
+    rig_durable(&rig);
+    request(&rig, 3, 2, true, 2);
+    cr_assert(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 3)->vote_result.granted);
+    rig_close(&rig);
+}
+
 Test(raft_election, a_split_vote_is_retried_at_once)
 {
     struct rig rig = candidate();
