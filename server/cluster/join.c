@@ -9,6 +9,7 @@
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"
+#include "server/cluster/change.h"
 #include "server/node/replica/state.h"
 
 enum { RECORD_BYTES_MAX = 4 << 10 };
@@ -26,6 +27,8 @@ struct node_join {
     bool is_recording;
     struct request request;
     struct arena arena;
+    struct member_change_request change;
+    uint64_t change_retry_ms;
 };
 
 /* The Hello may have been accepted under an older membership. */
@@ -94,6 +97,26 @@ static void record_begin(struct node *node, struct seen *seen)
         on_recorded(&j->request);
 }
 
+static void on_membership_logged(struct member_change_request *change, enum etcd_error error)
+{
+    (void)error; /* a later turn retries while we are the leader */
+    LIST_ENTRY(change, struct node_join, change)->is_recording = false;
+}
+
+/* The initial membership comes from the flags, not from an entry. But an initial member that has
+ * missed the bootstrap may join like an added one, and then knows only what the log says. An empty
+ * change puts the membership there. */
+static void membership_log(struct node *node)
+{
+    struct node_join *j = node->join;
+    if (io_now_ms(node->io) < j->change_retry_ms)
+        return;
+    j->change_retry_ms = io_now_ms(node->io) + node->options.heartbeat_ms;
+    j->change = (struct member_change_request){ .done = on_membership_logged };
+    j->is_recording = true;
+    node_change_members(node, &j->change);
+}
+
 /* ---- module hooks ---- */
 
 static void join_on_turn(struct node *node)
@@ -110,7 +133,10 @@ static void join_on_turn(struct node *node)
     for (uint32_t i = 0; i < j->seen_count; i++) {
         if (!is_recordable(node, &j->seen[i]))
             continue;
-        record_begin(node, &j->seen[i]);
+        if (node->membership.config_index == 0 && !j->seen[i].was_converted)
+            membership_log(node);
+        else
+            record_begin(node, &j->seen[i]);
         return;
     }
 }

@@ -457,6 +457,27 @@ static void test_majority_bootstrap(struct scenario_run *s)
     scenario_expect(s, scenario_host(s, late)->member_id != id, "a second disk has the same ID");
 }
 
+/* A member that joins ignores the list in its flags, and nothing has changed the membership yet. */
+static void test_initial_member_joins(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        scenario_host(s, i)->flags.bootstrap_with_majority = true;
+        scenario_start_node(s, i);
+    }
+    scenario_wait_serving(s, 0);
+    if (scenario_has_failed(s))
+        return;
+    struct sim_host *late = scenario_host(s, 2);
+    const struct node_debug_state *early = sim_host_inspect(scenario_host(s, 0));
+    const struct membership_urls urls = { 1, { late->peer_urls[0] } };
+    sim_host_assign_member(late, early->cluster_id,
+                           membership_by_peer_urls(early->membership, &urls)->id);
+    scenario_start_node(s, 2);
+    wait_healed(s, 2);
+    sim_host_kill(scenario_host(s, scenario_leader(s)));
+    expect_commits(s, "the loss of its leader");
+}
+
 /* The new nodes list all hosts, and so does an initial member that then loses its disk. */
 static void test_list_has_grown(struct scenario_run *s)
 {
@@ -575,6 +596,8 @@ const struct scenario scenarios_of_healing[] = {
       test_random_healing, 5 },
     { "majority-bootstrap", "a majority bootstraps only on request, and the late member joins",
       test_majority_bootstrap, 3 },
+    { "initial-member-joins", "a late initial member learns the membership from the log",
+      test_initial_member_joins, 3 },
     { "list-has-grown", "nodes that were added to --initial-cluster join with --if-empty=join",
       test_list_has_grown, 7 },
     { "stale-address", "a node does not join the cluster that a stale address leads to",
