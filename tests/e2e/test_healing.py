@@ -12,7 +12,7 @@ import pytest
 from harness.backup import Backup
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, status, wait_until
 from harness.faultfs import FaultFs
-from harness.membership import get, listed_urls, members, put
+from harness.membership import get, listed_urls, members, put, wait_acknowledged
 from harness.metrics import metric
 
 
@@ -434,7 +434,7 @@ def test_a_member_that_is_reverted_to_an_old_copy_is_replaced():
         copy = shutil.copytree(node.data_dir, f"{node.data_dir}.copy", ignore=shutil.ignore_patterns("*.sock"))
         put(cluster, "key", "after the copy")
         node.start().wait_ready()
-        wait_healthy(cluster)
+        wait_acknowledged(cluster)
         shutil.move(copy, wipe(node).data_dir)
         node.start().wait_for("this member has lost acknowledged entries")
         assert get(node.wait_ready(), "key") == "after the copy"

@@ -10,7 +10,7 @@ import pytest
 from harness.backup import restore_member, wait_archived
 from harness.cluster import (HOLDFASTCTL, Cluster, Node, control, free_ports, holdfastctl, leader_of, run, status,
                              wait_until)
-from harness.membership import get, members, put
+from harness.membership import get, members, put, wait_acknowledged
 from harness.witness import wait_healthy, witness_add
 
 EXIT_CORRUPT = 7
@@ -59,7 +59,7 @@ def test_an_old_copy_that_cannot_be_set_aside_stays_out_of_use():
         copy = shutil.copytree(node.member_dir, f"{node.data_dir}.copy", ignore=shutil.ignore_patterns("*.sock"))
         put(cluster, "key", "after the copy")
         node.start().wait_ready()
-        wait_until(lambda: holdfastctl(cluster.endpoints, "survive", check=False).returncode == 0)
+        wait_acknowledged(cluster)
         node.kill()
         shutil.rmtree(node.member_dir)
         os.symlink(copy, node.member_dir)
