@@ -72,11 +72,15 @@ static void start_all(struct run *r)
         sim_host_start_later(&r->sim->hosts[i], prng_below(&rng, 300000));
 }
 
-/* Runs until the condition holds. Returns false on a checker failure or a timeout. */
+/* Runs until the condition holds. Returns false on a checker failure or a timeout. Snapshots are
+ * throttled only until halfway, because at the lowest rate a large one takes most of a minute. */
 static bool wait_until(struct run *r, bool (*condition)(struct run *r), uint64_t for_us)
 {
     uint64_t end_us = r->sim->now_us + for_us + WAIT_FSYNCS * (uint64_t)r->timing.fsync_us_max;
+    uint64_t halfway_us = r->sim->now_us + for_us / 2;
     while (!r->sim->has_failed && !condition(r) && r->sim->now_us < end_us) {
+        for (uint32_t i = 0; r->sim->now_us >= halfway_us && i < r->sim->options.node_count; i++)
+            timing_raise_snapshot_rate(&r->sim->hosts[i]);
         region_turn(r->region);
         sim_run_until(r->sim, r->sim->now_us + STEP_US);
     }

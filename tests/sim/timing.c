@@ -71,6 +71,13 @@ void timing_raise_chunks(struct sim_host *h)
         sim_host_node(h)->options.snapshot_chunk_bytes = h->snapshot_chunk_bytes;
 }
 
+void timing_raise_snapshot_rate(struct sim_host *h)
+{
+    h->snapshot_bytes_per_s = daemon_sizes_default().snapshot_bytes_per_s;
+    if (sim_host_inspect(h))
+        sim_host_node(h)->options.snapshot_bytes_per_s = h->snapshot_bytes_per_s;
+}
+
 /* An incoming snapshot keeps the limits that it began with, and would take a hundred fsyncs. */
 static void snapshot_restart(struct sim_host *h)
 {
@@ -87,14 +94,13 @@ void timing_raise_limits(struct sim_host *h)
     const struct daemon_sizes real = daemon_sizes_default();
     h->slices = (struct keyspace_slices)KEYSPACE_SLICES_DEFAULT;
     h->memtable_bytes_max = MEMTABLE_BYTES;
-    h->snapshot_bytes_per_s = real.snapshot_bytes_per_s;
+    timing_raise_snapshot_rate(h);
     timing_raise_chunks(h);
     h->dirty_bytes_max = real.store_dirty_bytes_max;
     if (!sim_host_inspect(h))
         return;
     snapshot_restart(h);
     sim_host_node(h)->options.memtable_bytes_max = MEMTABLE_BYTES;
-    sim_host_node(h)->options.snapshot_bytes_per_s = real.snapshot_bytes_per_s;
     sim_host_node(h)->options.store_dirty_bytes_max = h->dirty_bytes_max;
     if (sim_host_node(h)->store)
         sim_host_node(h)->store->dirty_bytes_max = h->dirty_bytes_max;

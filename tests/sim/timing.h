@@ -33,6 +33,9 @@ void timing_raise_limits(struct sim_host *h);
 /* The same for snapshot chunks alone, of which only a few are sent per round trip. */
 void timing_raise_chunks(struct sim_host *h);
 
+/* The same for the rate limit of snapshots, including those that are being sent. */
+void timing_raise_snapshot_rate(struct sim_host *h);
+
 /* Draws from low to high, with about the same probability for each doubling. `low` > 0. */
 uint32_t timing_log_uniform(struct prng *rng, uint32_t low, uint32_t high);
 
