@@ -169,6 +169,10 @@ static uint64_t last_index_of(const struct api *api)
 static bool is_blocked(const struct failover *t, const struct api *api)
 {
     const struct node *node = api->options.node;
+    /* It has the whole archive, but knows of a later change to users, which was lost. */
+    if (last_index_of(api) >= t->kept_index && node_min_point(node).index > last_index_of(api) &&
+        node_min_point(node).index <= sim_check_applied(t->sim))
+        return true;
     return fake_repository_blocks(t->sim->fake_repository, node_status(node).cluster_id,
                                   node_lineage_required(node).id.timeline, last_index_of(api));
 }

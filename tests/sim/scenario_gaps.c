@@ -2,7 +2,9 @@
 #include <stdlib.h>
 
 #include "operations.pb-c.h"
+#include "server/node/auth_state.h"
 #include "server/node/inspect.h"
+#include "server/node/min_point.h"
 #include "tests/sim/failover.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
@@ -190,6 +192,37 @@ static void test_loss_with_no_base(struct scenario_run *s)
     scenario_expect(s, !fake_repository_blocks(repository, cluster_id, 1, followed),
                     "the operator would give up entries that the standby can read");
     sim_host_power_on(scenario_host(s, STANDBY));
+    if (!scenario_has_failed(s))
+        failover_run(s->sim, region, FAILOVER_LOSS);
+    region_free(region);
+}
+
+static bool is_followed(struct scenario_run *s)
+{
+    return fake_repository_is_caught_up(s->sim) && region_is_caught_up(s->sim);
+}
+
+/* The cluster is lost just after a member has told the standbys of a change to users. */
+static void test_loss_below_min_point(struct scenario_run *s)
+{
+    struct region *region = region_without_faults(s);
+    scenario_start(s);
+    put_and_follow(s, region);
+    scenario_wait_region(s, region, is_followed, "the standbys did not catch up");
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_DOWN, ".seg");
+    uint32_t leader = scenario_leader(s);
+    scenario_put(s, leader, "key", "lost");
+    for (uint32_t i = STANDBY; i <= LAST_STANDBY && !scenario_has_failed(s); i++) {
+        struct sim_host *h = scenario_host(s, i);
+        struct sim_proc *before = sim_proc_enter(h->proc);
+        node_min_point_raise(sim_host_node(h),
+                             sim_host_inspect(scenario_host(s, leader))->state->applied);
+        node_auth_state_on_superseded(sim_host_node(h));
+        sim_proc_enter(before);
+    }
+    failover_begin(s->sim, FAILOVER_LOSS);
+    scenario_advance(s, IDLE_MS);
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_HEALTHY, "");
     if (!scenario_has_failed(s))
         failover_run(s->sim, region, FAILOVER_LOSS);
     region_free(region);
@@ -426,6 +459,8 @@ const struct scenario scenarios_of_gaps[] = {
       test_loss_with_a_gap_and_no_base, 0 },
     { "lost-with-no-base", "without a gap, such an archive still gives a promotion its whole log",
       test_loss_with_no_base, 0 },
+    { "loss-below-min-point", "standbys that await a lost change to users follow a promoted peer",
+      test_loss_below_min_point, 0 },
     { "standby-crosses-an-open-gap", "a standby's log bridges a gap that no base backup closes",
       test_log_crosses_an_open_gap, 0 },
     { "standby-fills-an-open-gap", "the same if its log ends just before the archive resumes",

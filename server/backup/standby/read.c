@@ -335,9 +335,10 @@ static void on_absent(struct standby *s, uint64_t now_ms)
 static bool has_progressed(const struct standby *s)
 {
     struct error error;
-    return s->err == FETCH_OK || (s->err == FETCH_ABSENT && !ends_before_base(s) &&
-                                  archive_cursor_check_end(&s->cursor, s->at.index, &error) ==
-                                      ARCHIVE_CURSOR_END_REACHED);
+    return s->err == FETCH_OK ||
+           (s->err == FETCH_ABSENT && !ends_before_base(s) && !is_rolled_back(s) &&
+            archive_cursor_check_end(&s->cursor, s->at.index, &error) ==
+                ARCHIVE_CURSOR_END_REACHED);
 }
 
 /* A timeline that merely continues the standby's epoch is no reason to stop following members. */
