@@ -222,11 +222,13 @@ static void begin(void *owner)
     char role[16];
     struct sim_call *call = &w->root.base.call;
     bool is_login = w->step > ENABLE && w->pool.sim->now_us >= w->login_us + LOGIN_US;
+    /* If AuthEnable has taken effect, the other clients need a token. */
+    bool is_enable_in_doubt = w->step == ENABLE && w->may_be_done;
     if (is_login) {
         etcdserverpb__authenticate_request__init(&m.login);
         m.login.name = m.login.password = root_name;
         call->path = "/etcdserverpb.Auth/Authenticate";
-    } else if (w->is_stopping) {
+    } else if (w->is_stopping && !is_enable_in_doubt) {
         pool_client_pause(&w->root.base, RETRY_MS);
         return;
     } else {
