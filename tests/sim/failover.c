@@ -8,6 +8,7 @@
 #include "server/auth/token.h"
 #include "server/backup/standby/standby.h"
 #include "server/monitor/endpoints.h"
+#include "server/node/auth_state.h"
 #include "server/node/min_point.h"
 #include "tests/sim/check.h"
 #include "tests/sim/directory.h"
@@ -116,14 +117,18 @@ static bool lacks_token_key(const struct failover *t, struct api *api)
            token_key_id(slice_of_text(t->scenario_run.token)) > api_auth(api)->token_keys[0].id;
 }
 
-/* A standby cannot issue tokens. If the operator's login was lost with the first region, the
- * documented way to promote it is its control socket, which this stands in for. */
+/* A standby cannot issue tokens, and one that has never caught up serves no clients. If the
+ * operator's login was lost with the first region, or cannot be used, the documented way to promote
+ * it is its control socket, which this stands in for. */
 static void promote_locally(struct failover *t, uint32_t node, bool keeps, int64_t *ret_revision)
 {
     struct api *api = standby_api(t, node);
-    if (!api || !lacks_token_key(t, api))
+    if (!api)
         return;
-    t->is_token_lost = true;
+    bool is_closed = t->is_healed && !node_auth_state_has_ever_caught_up(api->options.node);
+    if (!is_closed && !(t->is_token_rejected && lacks_token_key(t, api)))
+        return;
+    t->is_token_lost |= lacks_token_key(t, api);
     *ret_revision = node_machine_state(api->options.node)->revision;
     standby_promote(api->options.standby, &(struct standby_promotion){ .fence = t->fence,
                                                                        .keeps_revisions = keeps,
@@ -143,7 +148,7 @@ static void standby_call(struct failover *t, uint32_t node, bool promotes, bool 
     /* A member of the new cluster may have applied the bump, even before that cluster is formed. */
     if (a->is_ok && a->is_standby)
         *revision = a->revision;
-    if (promotes && t->is_token_rejected)
+    if (promotes && !a->is_ok)
         promote_locally(t, node, keeps, revision);
 }
 
