@@ -15,7 +15,7 @@ from harness.http2 import (ACK, DATA, GRPC, HTTP, POST, RESET, SETTINGS, WINDOW_
                            fields, frame, message, path, raw, read_all, read_exactly)
 from harness.metrics import MB, anon_bytes, metric
 from harness.protobuf import chunk_of
-from harness.small_machine import OPEN_CALLS
+from harness.small_machine import OPEN_CALLS, RESPONSE_MEMORY
 
 NEWEST_FIELD = b"\xbe"  # refers to the newest entry in the HPACK table
 KEYS = 5000  # 1,000 bytes each
@@ -158,7 +158,7 @@ def test_range_streams_leave_views_for_others(node, scenario):
 
 def test_a_delayed_range_stream_reports_the_revision_that_it_read():
     """The unread range congests the connection only if the response limit lets it be built in one piece."""
-    with Cluster(1, [f"--max-response-memory-bytes={512 * MB}"]) as cluster, contextlib.ExitStack() as stack:
+    with Cluster(1, [RESPONSE_MEMORY]) as cluster, contextlib.ExitStack() as stack:
         node = cluster.start().nodes[0]
         fill(node)
         client = stack.enter_context(AttackScenario(node)).attacker()

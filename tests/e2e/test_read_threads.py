@@ -12,7 +12,7 @@ from harness.auth import DENIED, FLAGS, READWRITE, User, create_users, permit
 from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, run, wait_until
 from harness.http2 import attacker, field, fields, message
 from harness.metrics import MB, metric
-from harness.small_machine import REQUEST_MEMORY
+from harness.small_machine import REQUEST_MEMORY, RESPONSE_MEMORY
 
 KEYS = 100000
 # They visit every key 12,000 times, and match none.
@@ -56,7 +56,7 @@ class Member(contextlib.ExitStack):
 
 @pytest.fixture(scope="module")
 def node():
-    with Cluster(1, FLAGS + ["--max-txn-ops", "20000", REQUEST_MEMORY]) as cluster:
+    with Cluster(1, FLAGS + ["--max-txn-ops", "20000", REQUEST_MEMORY, RESPONSE_MEMORY]) as cluster:
         node = cluster.start().nodes[0]
         create_users(node.endpoint).channel.close()
         with User(node.endpoint, "root", "root's") as root:

@@ -42,7 +42,8 @@ def park(node, user, name, lease, count):
 @pytest.mark.parametrize("members", [1, 3])
 def test_the_cleanups_of_cancelled_locks_are_paced(members):
     """With three members, the cleanups are forwarded to the leader."""
-    with Cluster(members, [*LONG_TIMEOUT, REQUEST_MEMORY]) as cluster:
+    watched_keys = f"--max-watches={1 << 20}"  # also raises the limit on their total size
+    with Cluster(members, [*LONG_TIMEOUT, REQUEST_MEMORY, watched_keys]) as cluster:
         cluster.start()
         node = follower_of(cluster) if members > 1 else cluster.nodes[0]
         with User(node.endpoint) as user:

@@ -12,6 +12,7 @@ FILES_MAX = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
 SOCKETS_MAX = FILES_MAX - 128  # that a test may open; pytest and the harness need the rest
 # For a test that needs tens of megabytes of request memory, more than the default on a small machine.
 REQUEST_MEMORY = f"--max-request-memory-bytes={256 << 20}"
+RESPONSE_MEMORY = f"--max-response-memory-bytes={512 << 20}"  # the same for responses
 # For a test that fills a queue. On a small machine, it would reach the limit on open calls first.
 OPEN_CALLS = "--max-open-calls=50000"
 
