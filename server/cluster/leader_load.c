@@ -13,8 +13,6 @@ enum {
     /* Links that cannot carry this much are degraded, not overloaded. */
     QUEUE_BYTES_PER_S_MIN = 128 << 10,
     PROBE_VALID_MS = 4000, /* until its ping has left the figures */
-    BACKLOG_US = 500 * 1000,
-    BACKLOG_COMMITS = 4,
 };
 
 static void rate_update(struct leader_rate *rate, uint64_t total)
@@ -22,15 +20,6 @@ static void rate_update(struct leader_rate *rate, uint64_t total)
     uint64_t added = rate->total != 0 && total > rate->total ? total - rate->total : 0;
     rate->per_s = (7 * rate->per_s + added * 1000 / MEASURE_INTERVAL_MS) / 8;
     rate->total = total;
-}
-
-/* Whether writes at some member wait for much longer than its disk and a good leader explain. */
-static bool has_backlog(const struct placement_matrix *m, uint64_t commit_us)
-{
-    for (const struct placement_member *p = m->members; p < m->members + m->count; p++)
-        if (p->backlog_us > BACKLOG_US + BACKLOG_COMMITS * (commit_us + p->disk_us))
-            return true;
-    return false;
 }
 
 void leader_load_update(struct leader_load *load, const struct node *node,
@@ -44,7 +33,8 @@ void leader_load_update(struct leader_load *load, const struct node *node,
     bool has_probed =
         load->probe.ended_ms != 0 && io_now_ms(node->io) < load->probe.ended_ms + PROBE_VALID_MS;
     /* A probe holds back writes itself. */
-    bool is_behind = !load->probe.is_running && !has_probed && has_backlog(m, best->commit_us);
+    bool is_behind =
+        !load->probe.is_running && !has_probed && placement_has_backlog(m, best->commit_us);
     if (!is_behind && !verdict->has_slow_links) {
         load->carried_per_s = load->bytes.per_s;
         load->has_collapsed = false;

@@ -205,6 +205,18 @@ enum placement_cause placement_degradation(const struct placement_matrix *m, uin
     return is_slow ? PLACEMENT_LINK : PLACEMENT_NONE;
 }
 
+bool placement_has_backlog(const struct placement_matrix *m, uint64_t best_us)
+{
+    enum { BACKLOG_US = 500 * 1000, BACKLOG_COMMITS = 4 };
+    for (uint32_t i = 0; i < m->count; i++) {
+        const struct placement_member *p = &m->members[i];
+        if (p->backlog_us > BACKLOG_US + BACKLOG_COMMITS * (best_us + p->disk_us) &&
+            placement_degradation(m, i) != PLACEMENT_DISK)
+            return true;
+    }
+    return false;
+}
+
 /* ---- the rule ---- */
 
 void placement_assume_loss(struct placement_matrix *m, uint32_t leader)

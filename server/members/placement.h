@@ -71,6 +71,10 @@ bool placement_is_slower(uint64_t us, uint64_t than_us);
  * A member that nobody reaches is down, and not degraded. */
 enum placement_cause placement_degradation(const struct placement_matrix *m, uint32_t member);
 
+/* Whether writes at some member wait for much longer than its disk and a leader that commits in
+ * `best_us` explain. A degraded disk may be saturated, and so explains any delay. */
+bool placement_has_backlog(const struct placement_matrix *m, uint64_t best_us);
+
 /* How well a member would lead. */
 struct placement_score {
     uint32_t served;    /* voters that it reaches and that belong to a fully connected majority */

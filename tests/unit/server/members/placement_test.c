@@ -305,3 +305,12 @@ Test(placement, in_every_graph_a_connected_majority_is_served_and_no_leader_hand
         }
     }
 }
+
+Test(placement, a_backlog_behind_a_degraded_disk_is_not_blamed_on_the_leader)
+{
+    struct placement_matrix m = uniform(5, 20 * MS, 5 * MS);
+    m.members[D].backlog_us = 2000 * MS;
+    cr_assert(placement_has_backlog(&m, 25 * MS));
+    m.members[D].disk_us = 200 * MS;
+    cr_assert_not(placement_has_backlog(&m, 25 * MS));
+}
