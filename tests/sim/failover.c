@@ -8,7 +8,6 @@
 #include "server/auth/token.h"
 #include "server/backup/standby/standby.h"
 #include "server/monitor/endpoints.h"
-#include "server/node/auth_state.h"
 #include "server/node/min_point.h"
 #include "tests/sim/check.h"
 #include "tests/sim/directory.h"
@@ -117,7 +116,7 @@ static bool lacks_token_key(const struct failover *t, struct api *api)
            token_key_id(slice_of_text(t->scenario_run.token)) > api_auth(api)->token_keys[0].id;
 }
 
-/* A standby cannot issue tokens, and one that has never caught up serves no clients. If the
+/* A standby cannot issue tokens, and one that has not caught up may serve no clients. If the
  * operator's login was lost with the first region, or cannot be used, the documented way to promote
  * it is its control socket, which this stands in for. */
 static void promote_locally(struct failover *t, uint32_t node, bool keeps, int64_t *ret_revision)
@@ -125,7 +124,7 @@ static void promote_locally(struct failover *t, uint32_t node, bool keeps, int64
     struct api *api = standby_api(t, node);
     if (!api)
         return;
-    bool is_closed = t->is_healed && !node_auth_state_has_ever_caught_up(api->options.node);
+    bool is_closed = t->is_healed && node_auth_refusal(api->options.node) == ETCD_E_AUTH_UNKNOWN;
     if (!is_closed && !(t->is_token_rejected && lacks_token_key(t, api)))
         return;
     t->is_token_lost |= lacks_token_key(t, api);

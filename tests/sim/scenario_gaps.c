@@ -2,9 +2,13 @@
 #include <stdlib.h>
 
 #include "operations.pb-c.h"
+#include "server/api/api.h"
+#include "server/backup/standby/internal.h"
+#include "server/monitor/endpoints.h"
 #include "server/node/auth_state.h"
 #include "server/node/inspect.h"
 #include "server/node/min_point.h"
+#include "tests/sim/check.h"
 #include "tests/sim/failover.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
@@ -202,8 +206,14 @@ static bool is_followed(struct scenario_run *s)
     return fake_repository_is_caught_up(s->sim) && region_is_caught_up(s->sim);
 }
 
-/* The cluster is lost just after a member has told the standbys of a change to users. */
-static void test_loss_below_min_point(struct scenario_run *s)
+static struct standby *standby_of(struct scenario_run *s, uint32_t node)
+{
+    return daemon_monitor(scenario_host(s, node)->daemon)->api->options.standby;
+}
+
+/* The cluster is lost just after a member has told the standbys of a change to users, and so raised
+ * their minimum recovery point beyond the archive. The change itself may have been archived. */
+static void lose_below_min_point(struct scenario_run *s, bool is_change_lost)
 {
     struct region *region = region_without_faults(s);
     scenario_start(s);
@@ -215,17 +225,40 @@ static void test_loss_below_min_point(struct scenario_run *s)
     for (uint32_t i = STANDBY; i <= LAST_STANDBY && !scenario_has_failed(s); i++) {
         struct sim_host *h = scenario_host(s, i);
         struct sim_proc *before = sim_proc_enter(h->proc);
-        node_min_point_raise(sim_host_node(h),
-                             sim_host_inspect(scenario_host(s, leader))->state->applied);
+        struct probe_report *report = &standby_of(s, i)->probe.raised;
+        *report = (struct probe_report){
+            .applied = node_lineage_applied(sim_host_node(scenario_host(s, leader))),
+            .auth_epoch = node_auth_epoch(sim_host_node(h)) + is_change_lost,
+            .at_ms = 1,
+        };
+        node_min_point_raise_to(sim_host_node(h), &report->applied);
         node_auth_state_on_superseded(sim_host_node(h));
         sim_proc_enter(before);
     }
     failover_begin(s->sim, FAILOVER_LOSS);
     scenario_advance(s, IDLE_MS);
     fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_HEALTHY, "");
+    size_t records = fake_repository_timelines(s->sim->fake_repository);
+    sim_check_may_lose(s->sim, fake_repository_end(s->sim));
+    if (!scenario_has_failed(s))
+        standby_promote(standby_of(s, STANDBY), &(struct standby_promotion){ .instead_of = "" });
+    scenario_advance(s, IDLE_MS);
+    scenario_expect(
+        s, (fake_repository_timelines(s->sim->fake_repository) == records) == is_change_lost,
+        "a promotion must need --without-archive if, and only if, the change is lost");
     if (!scenario_has_failed(s))
         failover_run(s->sim, region, FAILOVER_LOSS);
     region_free(region);
+}
+
+static void test_loss_below_min_point(struct scenario_run *s)
+{
+    lose_below_min_point(s, true);
+}
+
+static void test_min_point_overshoots(struct scenario_run *s)
+{
+    lose_below_min_point(s, false);
 }
 
 static bool standby_has_end(struct scenario_run *s)
@@ -459,6 +492,8 @@ const struct scenario scenarios_of_gaps[] = {
       test_loss_with_a_gap_and_no_base, 0 },
     { "lost-with-no-base", "without a gap, such an archive still gives a promotion its whole log",
       test_loss_with_no_base, 0 },
+    { "min-point-overshoots", "a promotion does not await lost entries that change no users",
+      test_min_point_overshoots, 0 },
     { "loss-below-min-point", "standbys that await a lost change to users follow a promoted peer",
       test_loss_below_min_point, 0 },
     { "standby-crosses-an-open-gap", "a standby's log bridges a gap that no base backup closes",

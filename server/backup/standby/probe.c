@@ -161,6 +161,15 @@ bool probe_is_done(const struct probe *p)
     return has_polled_all(p) && !p->is_pending;
 }
 
+bool probe_has_overshot(const struct probe *p)
+{
+    const struct lineage_pos own = node_lineage_applied(p->node);
+    const struct lineage_pos point = node_lineage_required(p->node);
+    return p->raised.at_ms != 0 && !lineage_pos_is_later(&point, &p->raised.applied) &&
+           epoch_of(p->raised.applied.pos.term) == epoch_of(own.pos.term) &&
+           !lacks_auth(p, &p->raised);
+}
+
 uint64_t probe_behind_since_ms(const struct probe *p)
 {
     return p->is_ahead ? p->ahead.at_ms : UINT64_MAX;

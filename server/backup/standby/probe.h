@@ -69,6 +69,10 @@ void probe_refresh(struct probe *p);
  * running. */
 bool probe_is_done(const struct probe *p);
 
+/* Whether the minimum recovery point is merely the position of a member whose users and roles the
+ * standby has by now. Members do not say where those last changed. False after a restart. */
+bool probe_has_overshot(const struct probe *p);
+
 /* Returns when a member reported a position that the standby still lacks, or UINT64_MAX. */
 uint64_t probe_behind_since_ms(const struct probe *p);
 

@@ -224,13 +224,15 @@ static bool awaits_member(const struct standby *s)
 }
 
 /* A demoted member may find the successor's timeline before its first segment. It serves no clients
- * yet, but that is no sign of a rollback. */
+ * yet, but that is no sign of a rollback. Nor does a promotion wait for entries that change no
+ * users. */
 static bool is_rolled_back(const struct standby *s)
 {
     const struct node *node = s->config->node;
     struct raft_pos timeline_start = { .term = epoch_first_term(s->cursor.epoch) };
     return node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN && !node_min_point_is_reached(node) &&
-           position_is_newer(node_min_point(node), timeline_start);
+           position_is_newer(node_min_point(node), timeline_start) &&
+           !(standby_is_promoting(s) && probe_has_overshot(&s->probe));
 }
 
 /* A member has just raised the minimum recovery point, and the archive always trails members. */
