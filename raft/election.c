@@ -240,11 +240,16 @@ static void become_candidate(struct raft *r)
     clear_ballots(r);
 }
 
-/* Estimates how long another member takes to sync a vote. Its disk is probably like ours, and may
- * have to finish another write first. */
+/* Estimates how long a write takes on another member. Its disk is probably like ours. */
+uint64_t raft_peer_write_ms(const struct raft *r)
+{
+    return min_u64(r->write_ms, RAFT_STALL_TIMEOUTS * (uint64_t)r->options.election_timeout_ms);
+}
+
+/* A member may have to finish another write before it syncs its vote. */
 static uint64_t vote_ms(const struct raft *r)
 {
-    return 2 * min_u64(r->write_ms, RAFT_STALL_TIMEOUTS * (uint64_t)r->options.election_timeout_ms);
+    return 2 * raft_peer_write_ms(r);
 }
 
 /* Called when raft_is_voting ceases to hold. */

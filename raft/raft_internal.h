@@ -243,6 +243,7 @@ void raft_election_on_durable(struct raft *r);
 void raft_election_on_vote(struct raft *r, struct raft_progress *voter);
 void raft_election_yield_to(struct raft *r, const struct raft_msg *pre_vote);
 bool raft_is_voting(const struct raft *r);
+uint64_t raft_peer_write_ms(const struct raft *r);
 void raft_election_on_link_up(struct raft *r, struct raft_progress *member);
 void raft_election_reset(struct raft *r);
 void raft_on_leader_heard(struct raft *r, uint64_t from);

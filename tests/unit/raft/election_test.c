@@ -124,9 +124,9 @@ Test(raft_election, a_voter_stays_out_of_the_next_election)
     cr_assert_eq(rig.ready.message_count, 0);
     rig_durable(&rig);
     cr_assert_geq(rig.ready.deadline_ms, rig.now_ms + 100);
-    rig.now_ms += 99;
+    rig.now_ms += 100 + 300 - 1;
     request(&rig, 3, 3, true, 1);
-    cr_assert_eq(rig.ready.message_count, 0, "its vote may still be on the way");
+    cr_assert_eq(rig.ready.message_count, 0, "another vote may take one more write");
     rig.now_ms += 1;
     request(&rig, 3, 3, true, 1);
     cr_assert(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 3)->vote_result.granted);
