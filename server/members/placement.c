@@ -13,7 +13,8 @@
 
 #include "base/number.h"
 
-enum { ZONE_DISTANCE_MIN_US = 10 * 1000 }; /* a shorter round trip is not worth a transfer */
+enum { ZONE_DISTANCE_MIN_US = 10 * 1000 };  /* a shorter round trip is not worth a transfer */
+enum { WORKING_DISK_MAX_US = 3500 * 1000 }; /* L1's three seconds, and a margin */
 
 const char *placement_cause_name(enum placement_cause cause)
 {
@@ -167,7 +168,9 @@ static void score_all(const struct placement_matrix *m, struct placement_score *
     uint32_t working = 0;
     for (uint32_t i = 0; i < m->count; i++) {
         scores[i] = (struct placement_score){ .is_hung = m->members[i].disk_us >= hung_us };
-        working |= (uint32_t)(m->members[i].votes && !scores[i].is_hung) << i;
+        /* A member may be too slow to lead, and yet have to be served. */
+        bool works = !scores[i].is_hung || m->members[i].disk_us <= WORKING_DISK_MAX_US;
+        working |= (uint32_t)(m->members[i].votes && works) << i;
     }
     if (has_old_voter(m))
         return;

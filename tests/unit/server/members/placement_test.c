@@ -314,3 +314,13 @@ Test(placement, a_backlog_behind_a_degraded_disk_is_not_blamed_on_the_leader)
     m.members[D].disk_us = 200 * MS;
     cr_assert_not(placement_has_backlog(&m, 25 * MS));
 }
+
+Test(placement, a_member_that_is_too_slow_to_lead_must_still_be_served)
+{
+    struct placement_matrix m = uniform(5, MS, MS);
+    set_link(&m, A, B, PLACEMENT_BROKEN);
+    m.members[B].disk_us = 3000 * MS;
+    cr_assert(judge(&m, A).is_needed);
+    m.members[B].disk_us = 4000 * MS;
+    cr_assert_not(judge(&m, A).is_needed);
+}
