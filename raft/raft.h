@@ -505,6 +505,10 @@ bool raft_config_is_joint(const struct raft_config *config);
 /* Returns the target of this leader's leadership transfer, or 0 if none is in progress. */
 uint64_t raft_transferee(const struct raft *r);
 
+/* After RAFT_EV_TRANSFER, returns whether this leader gave up before the target had caught up, so
+ * that no election will follow. */
+bool raft_transfer_is_abandoned(const struct raft *r);
+
 /* Checks whether a snapshot may be installed; call it before starting. Returns RAFT_E_STATE if the
  * snapshot is malformed, is from a later term than ours, or conflicts with an entry that is
  * committed or came from this term's leader. */

@@ -134,6 +134,11 @@ uint64_t raft_transferee(const struct raft *r)
     return r->role == RAFT_LEADER ? r->transferee : 0;
 }
 
+bool raft_transfer_is_abandoned(const struct raft *r)
+{
+    return r->role == RAFT_LEADER && r->transferee == 0 && !r->transfer_is_sent;
+}
+
 /* ---- the target ---- */
 
 /* The message is from the current term, and therefore from its leader. A

@@ -139,6 +139,13 @@ static void transfer_on_status(struct node *node, const struct raft_status *befo
     finish_all(node, leader, ETCD_OK);
 }
 
+/* The sooner a caller knows, the sooner it can try another target. */
+static void transfer_on_turn(struct node *node)
+{
+    if (node->transfers->count > 0 && raft_transfer_is_abandoned(node->raft))
+        finish_all(node, 0, ETCD_E_TIMEOUT_TRANSFER);
+}
+
 static void transfer_stop(struct node *node)
 {
     finish_all(node, 0, ETCD_E_STOPPED);
@@ -161,6 +168,7 @@ static void transfer_done(struct node *node)
 const struct node_module node_transfer_module = {
     .open = transfer_open,
     .on_status = transfer_on_status,
+    .on_turn = transfer_on_turn,
     .stop = transfer_stop,
     .done = transfer_done,
 };

@@ -105,13 +105,18 @@ static uint64_t applied_index(struct scenario_run *s, uint32_t node)
     return n ? node_status(n).applied_index : 0;
 }
 
-static void move_leader(struct scenario_run *s, uint32_t to)
+static struct scenario_op *begin_move(struct scenario_run *s, uint32_t to)
 {
     Etcdserverpb__MoveLeaderRequest move = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
     move.targetid = scenario_host(s, to)->member_id;
     const char *path = "/etcdserverpb.Maintenance/MoveLeader";
+    return scenario_begin(s, scenario_leader(s), path, &move.base);
+}
+
+static void move_leader(struct scenario_run *s, uint32_t to)
+{
     uint32_t old = scenario_leader(s);
-    scenario_await(s, scenario_begin(s, old, path, &move.base));
+    scenario_await(s, begin_move(s, to));
     scenario_expect(s, scenario_leader_except(s, old) == to, "the requested transfer failed");
 }
 
@@ -507,6 +512,18 @@ static void test_requested_move(struct scenario_run *s)
     scenario_expect(s, scenario_leader(s) != far, "it held although the conditions had changed");
 }
 
+static void test_abandoned_move(struct scenario_run *s)
+{
+    uint32_t leader = start(s);
+    uint32_t to = scenario_other(s, leader, leader);
+    scenario_host(s, to)->disk_faults.slow_us = 5000 * MS;
+    scenario_await(s, scenario_begin_put(s, leader, "key", "value"));
+    struct scenario_op *op = begin_move(s, to);
+    scenario_expect(s, !scenario_await(s, op)->is_ok, "a member that was behind took over");
+    scenario_expect(s, op->ended_us - op->began_us < 1500 * MS, "the failure was reported late");
+    set_gray(s, to, GRAY_DISK, false);
+}
+
 const struct scenario scenarios_of_placement[] = {
     { "gray-disk", "a leader with a slow disk gives way within 10 s", test_slow_disk, 0 },
     { "gray-delay", "so does one with slow links", test_slow_links, 0 },
@@ -537,5 +554,6 @@ const struct scenario scenarios_of_placement[] = {
     { "overloaded-links", "links that the leader's appends fill move nothing", test_overload, 0 },
     { "moving-slowness", "at most 12 transfers an hour", test_moving_slowness, 0 },
     { "requested-move", "move-leader holds until the conditions change", test_requested_move, 0 },
+    { "abandoned-move", "a transfer fails as soon as the leader gives up", test_abandoned_move, 0 },
     { 0 },
 };
