@@ -24,13 +24,13 @@ bool raft_vote_is_ignored(const struct raft *r, const struct raft_msg *msg)
 }
 
 /* The same stickiness protects a candidate, for as long as this node's vote may still elect it. The
- * other votes may take one write longer. */
+ * other votes may take one write longer. The candidate's own timeout allows for that. */
 static bool awaits_outcome(const struct raft *r)
 {
     uint64_t wait_ms = r->options.election_timeout_ms + raft_peer_write_ms(r);
     bool has_just_voted =
         r->term_leader == 0 && r->vote_sent_ms != 0 && r->now_ms < r->vote_sent_ms + wait_ms;
-    return raft_is_voting(r) || has_just_voted;
+    return r->role == RAFT_CANDIDATE || raft_is_voting(r) || has_just_voted;
 }
 
 static void push_result(struct raft *r, const struct raft_msg *msg, uint64_t term, bool granted)

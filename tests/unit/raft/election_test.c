@@ -133,6 +133,17 @@ Test(raft_election, a_voter_stays_out_of_the_next_election)
     rig_close(&rig);
 }
 
+Test(raft_election, a_candidate_does_not_help_a_rival_to_depose_it)
+{
+    struct rig rig = candidate();
+    request(&rig, 3, 3, true, 1);
+    cr_assert_eq(rig.ready.message_count, 0);
+    rig_tick(&rig, 300);
+    request(&rig, 3, 3, true, 1);
+    cr_assert(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 3)->vote_result.granted);
+    rig_close(&rig);
+}
+
 Test(raft_election, a_late_vote_elects)
 {
     struct rig rig = candidate();
