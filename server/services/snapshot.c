@@ -289,7 +289,7 @@ void service_maintenance_snapshot(struct api_call *call, const ProtobufCMessage 
 {
     struct services *s = services_of(call);
     const Etcdserverpb__SnapshotRequest *r = (const Etcdserverpb__SnapshotRequest *)request;
-    struct snapshot_call *c = r->resume_id != 0 ? snapshot_find(s, r->resume_id) : NULL;
+    struct snapshot_call *c = r->is_resumable ? snapshot_find(s, r->resume_id) : NULL;
     if (c != NULL) {
         io_timer_cancel(s->api.options.io, &c->timer);
         c->offset = r->resume_offset;

@@ -3,6 +3,7 @@
 
 import base64
 import contextlib
+import hashlib
 import json
 import os
 import shutil
@@ -16,7 +17,7 @@ import pytest
 from harness.backup import BUMP
 from harness.cluster import (HOLDFASTCTL, Cluster, Etcd, NewEtcd, etcdctl, holdfastctl, keys_of, revision_of,
                              run)
-from harness.rpc import Client
+from harness.rpc import Client, pb
 
 
 def restore(node, source, *flags, check=True):
@@ -182,6 +183,23 @@ def test_save_resumes_after_lost_connections(tmp_path):
         assert not os.path.exists(f"{saved}.part")
         refused = holdfastctl("127.0.0.1:1,127.0.0.1:2", "snapshot", "save", str(saved), check=False)
         assert b"not multiple" in refused.stderr
+
+
+def test_a_snapshot_that_is_not_resumable_starts_over():
+    """Its responses have no ID, from which the client concludes that they are a whole file."""
+    is_resumable, resume_id, resume_offset = b"\xc0\x3e\x01", b"\xc9\x3e", b"\xd0\x3e"  # unknown to etcd's schema
+    with Cluster(1) as cluster, Client(cluster.start().endpoints) as client:
+        for i in range(200):
+            client.put(b"key%d" % i, os.urandom(100_000))
+        snapshot = client.channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")
+        responses = snapshot(is_resumable)
+        first = next(r for r in responses if pb.SnapshotResponse.FromString(r).blob)
+        responses.cancel()
+        client.put(b"after", b"the cancellation")
+        snapshot_id = first[-8:]  # the last field, since the offset is 0
+        responses = snapshot(resume_id + snapshot_id + resume_offset + b"\x01")
+        file = b"".join(pb.SnapshotResponse.FromString(r).blob for r in responses)
+        assert hashlib.sha256(file[:-32]).digest() == file[-32:]
 
 
 def test_a_snapshot_as_json(tmp_path):
