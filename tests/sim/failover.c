@@ -311,6 +311,14 @@ enum failover_kind failover_kind_of(const struct sim *sim)
     return may_fail_over ? (enum failover_kind)prng_below(&rng, FAILOVER_SPLIT + 1) : FAILOVER_NONE;
 }
 
+bool failover_has_data(const struct sim *sim)
+{
+    bool has_data = fake_repository_bases(sim->fake_repository) > 0;
+    for (uint32_t i = 0; i < sim->host_count; i++)
+        has_data |= sim->hosts[i].is_standby && !sim->hosts[i].lacks_copy;
+    return has_data;
+}
+
 void failover_begin(struct sim *sim, enum failover_kind how)
 {
     for (uint32_t i = 0; i < sim->options.node_count; i++) {

@@ -18,6 +18,9 @@ enum failover_kind { FAILOVER_NONE, FAILOVER_SWITCH, FAILOVER_LOSS, FAILOVER_SPL
 /* Returns the kind of failover for this seed. */
 enum failover_kind failover_kind_of(const struct sim *sim);
 
+/* Whether a standby has data or can restore some. A short run may end before its first backup. */
+bool failover_has_data(const struct sim *sim);
+
 /* Takes the first region down or cuts it off. Its clients keep running as far as they can. */
 void failover_begin(struct sim *sim, enum failover_kind how);
 

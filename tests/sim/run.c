@@ -591,6 +591,8 @@ struct run_result run(const struct run_options *options)
     sim_run_until(r.sim, r.sim->now_us + WARM_UP_US);
     phase_faults(&r);
     enum failover_kind how = failover_kind_of(r.sim);
+    if (how > FAILOVER_SWITCH && !failover_has_data(r.sim))
+        how = FAILOVER_NONE;
     if (!r.sim->has_failed && how <= FAILOVER_SWITCH)
         phase_majority(&r);
     if (!r.sim->has_failed && how <= FAILOVER_SWITCH)
