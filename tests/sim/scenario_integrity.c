@@ -257,6 +257,7 @@ static void test_read_meets_damage(struct scenario_run *s)
     h->damage = DAMAGE_STORE;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_read_error(sim_host_node(h), NULL, KV_E_CORRUPT);
+    scenario_expect(s, node_is_damaged(sim_host_node(h)), "it did not keep its store");
     sim_proc_enter(before);
     sim_proc_wake(h->proc, s->sim->now_us);
     uint32_t other = scenario_leader_except(s, leader);
