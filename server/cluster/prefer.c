@@ -80,6 +80,7 @@ struct node_prefer {
     /* Evidence that each would serve more of a healthy majority. Followers gather it too, so that
      * one that is elected despite a broken link hands over at once. */
     uint64_t needed_ms[RAFT_MEMBERS_MAX];
+    uint64_t ids[RAFT_MEMBERS_MAX]; /* of those members */
     struct tenure tenure;
     uint64_t seen_serial; /* of the last move */
     struct node_transfer transfer;
@@ -195,16 +196,31 @@ static void judge(struct node *node, struct check *c)
               stable_ms(node, PLACEMENT_LINK));
 }
 
+/* A membership change moves the members within the matrix, but must not prolong an outage. */
+static void need_carry_over(struct node_prefer *p, const struct placement_matrix *m)
+{
+    uint64_t needed_ms[RAFT_MEMBERS_MAX] = { 0 };
+    uint64_t ids[RAFT_MEMBERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < m->count; i++) {
+        ids[i] = m->members[i].id;
+        for (uint32_t old = 0; old < RAFT_MEMBERS_MAX; old++)
+            if (p->ids[old] == ids[i])
+                needed_ms[i] = p->needed_ms[old];
+    }
+    memcpy(p->needed_ms, needed_ms, sizeof needed_ms);
+    memcpy(p->ids, ids, sizeof ids);
+}
+
 static void need_weigh(struct node *node, const struct check *c)
 {
     struct node_prefer *p = node->prefer;
     const struct placement_score *scores = c->verdict.scores;
     if (p->config_index != node_config_current(node)->config_index) {
-        memset(p->needed_ms, 0, sizeof p->needed_ms);
         memset(p->tenure.better_ms, 0, sizeof p->tenure.better_ms);
         p->tenure.last = (struct check){ 0 };
     }
     p->config_index = node_config_current(node)->config_index;
+    need_carry_over(p, &c->matrix);
     for (uint32_t i = 0; i < c->matrix.count; i++)
         weigh(&p->needed_ms[i],
               c->matrix.rtt_us[c->own][i] != PLACEMENT_BROKEN &&

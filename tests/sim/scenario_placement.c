@@ -300,6 +300,19 @@ static void test_link_cut(struct scenario_run *s)
     scenario_expect(s, scenario_term(s) == term, "a cut between followers caused an election");
 }
 
+static void test_link_cut_and_change(struct scenario_run *s)
+{
+    uint32_t old = start(s);
+    uint32_t removed = (old + 2) % 5;
+    scenario_advance(s, 6000); /* until the members count as healthy enough for a removal */
+    cut(s, old, (old + 1) % 5);
+    scenario_advance(s, 2500);
+    struct member_change removal = { .type = MEMBER_REMOVE,
+                                     .id = scenario_host(s, removed)->member_id };
+    scenario_expect(s, scenario_change(s, old, removal) == ETCD_OK, "the removal failed");
+    expect_served_by(s, EVERYONE & ~(1u << removed), 2500);
+}
+
 static void test_three_links_cut(struct scenario_run *s)
 {
     uint32_t a = start(s);
@@ -539,6 +552,7 @@ const struct scenario scenarios_of_placement[] = {
     { "loaded-cpu", "so does one that is short of CPU", test_loaded_cpu, 0 },
     { "link-cut", "every member serves within 5 s of losing one link", test_link_cut, 0 },
     { "link-cut-of-five", "the same with five members", test_link_cut, 5 },
+    { "link-cut-and-change", "also across a membership change", test_link_cut_and_change, 5 },
     { "link-cut-and-failover", "a new leader with a broken link hands over at once",
       test_link_cut_and_failover, 5 },
     { "three-links-cut", "the leader serves the fully connected majority", test_three_links_cut,
