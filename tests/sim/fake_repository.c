@@ -298,7 +298,8 @@ static enum repository_err kind_list(struct repository *r, const char *prefix, c
                                      repository_visit_fn *visit, void *owner)
 {
     struct fake_repository *v = fake_repository_of(r);
-    if (call_fails(r, FAIL_ONE_IN))
+    const struct sim_host *host = ((const struct handle *)r)->host;
+    if (call_fails(r, FAIL_ONE_IN) || (host && host->cannot_list_log && strstr(prefix, "/log/")))
         return unavailable(r);
     for (size_t i = object_seek(v, prefix); i < v->count; i++) {
         const struct object *object = &v->objects[i];

@@ -1,6 +1,7 @@
 /* Members whose state has diverged, or whose store is damaged. The checker verifies every other
  * member's state hash, so it fails if a wrong state spreads. */
 #include "server/node/inspect.h"
+#include "server/node/replica/state.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
@@ -257,7 +258,7 @@ static void test_read_meets_damage(struct scenario_run *s)
     h->damage = DAMAGE_STORE;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_read_error(sim_host_node(h), NULL, KV_E_CORRUPT);
-    scenario_expect(s, node_is_damaged(sim_host_node(h)), "it did not keep its store");
+    scenario_expect(s, !sim_host_node(h)->has_failed, "it has given up its store");
     sim_proc_enter(before);
     sim_proc_wake(h->proc, s->sim->now_us);
     uint32_t other = scenario_leader_except(s, leader);

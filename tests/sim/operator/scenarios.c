@@ -325,6 +325,23 @@ static void test_old_disk_restored(struct scenario_run *s)
     end(w, TWIN);
 }
 
+static void test_old_disk_uncompared(struct scenario_run *s)
+{
+    struct world *w = begin(s, true);
+    struct world_host *h = &w->hosts[FIRST];
+    struct disk_copy copies[SIM_NODES_MAX];
+    world_disks_copy(w, FIRST, copies);
+    world_advance(w, DECISION_MS);
+    world_disks_install(w, FIRST, copies);
+    h->host->cannot_list_log = true;
+    world_start(h, (struct world_flags){ .follows = false });
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    h->host->cannot_list_log = false;
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, h->acked == 0, "it serves an old copy");
+    world_close(w);
+}
+
 static void test_copy_beside(struct scenario_run *s)
 {
     struct world *w = begin(s, false);
@@ -424,6 +441,7 @@ const struct scenario scenarios_of_operators[] = {
       test_old_disk_named, 0 },
     { "old-disk-restored", "a restore replaces it, and has the later writes",
       test_old_disk_restored, 0 },
+    { "old-disk-uncompared", "its lease alone does not let it serve", test_old_disk_uncompared, 0 },
     { "copy-beside-primary", "a copy of a running cluster neither serves nor supersedes it",
       test_copy_beside, 0 },
     { "record-lost", "a timeline supersedes its parent even if the repository loses its record",
