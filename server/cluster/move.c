@@ -262,6 +262,8 @@ static enum exit_code owner_check(const struct node *node, struct error *error)
     if (!named || named->id == node->record.member_id || named->peer.count == 0 ||
         o->peer_url_count == 0 || strcmp(named->peer.urls[0], o->peer_urls[0]) != 0)
         return EXIT_CODE_OK;
+    if (!membership_by_id(node_config_current(node), named->id))
+        return EXIT_CODE_OK; /* the store predates that member's replacement */
     return FAIL(error, EXIT_CODE_FOREIGN_DATA,
                 "the data directory %s belongs to member %llx, but the flags describe member %llx "
                 "of the same cluster; correct --data-dir, or --name and the peer URLs",

@@ -569,6 +569,25 @@ static void test_replaced_member_keeps_its_data(struct scenario_run *s)
     scenario_expect(s, sim_host_is_up(scenario_host(s, KEPT)), "the member with data has yielded");
 }
 
+/* Its store is a snapshot in which its predecessor still has its name and peer URL. */
+static void test_replacement_restarts(struct scenario_run *s)
+{
+    start(s);
+    uint32_t leader = scenario_leader(s);
+    struct sim_host *h = scenario_host(s, (leader + 1) % HEALING_INITIAL_MEMBERS);
+    scenario_write_bulk(s, leader);
+    wipe_and_start(s, h->index);
+    wait_healed(s, h->index);
+    struct member_change update = { .type = MEMBER_SET_PEER_URLS,
+                                    .id = h->member_id,
+                                    .peer = { 1, { h->peer_urls[1] } } };
+    scenario_expect(s, scenario_change(s, leader, update) == ETCD_OK, "the update failed");
+    scenario_advance(s, SCENARIO_ELECTION_MS / 10);
+    sim_host_kill(h);
+    scenario_start_node(s, h->index);
+    scenario_wait_serving(s, h->index);
+}
+
 const struct scenario scenarios_of_healing[] = {
     { "learner-is-no-voter", "a removal does not rely on a member that is still catching up",
       test_learner_is_no_voter, 4 },
@@ -605,5 +624,7 @@ const struct scenario scenarios_of_healing[] = {
     { "lists-differ", "blank members report that their lists differ", test_lists_differ, 4 },
     { "replaced-member-stays", "a member that was replaced once does not yield to an empty cluster",
       test_replaced_member_keeps_its_data, 3 },
+    { "replacement-restarts", "a replacement is not mistaken for its predecessor",
+      test_replacement_restarts, 3 },
     { 0 },
 };
