@@ -1,6 +1,5 @@
 #include "tests/sim/fake_repository.h"
 
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
