@@ -334,9 +334,13 @@ void fake_witness_delay_next_put(struct fake_witness *w, uint64_t by_ms)
     w->next_late_us = 1000 * by_ms;
 }
 
-void fake_witness_wipe(struct fake_witness *w)
+void fake_witness_wipe(struct fake_witness *w, const char *prefix)
 {
-    w->object_count = 0;
+    size_t kept = 0;
+    for (size_t i = 0; i < w->object_count; i++)
+        if (strncmp(w->objects[i].name, prefix, strlen(prefix)) != 0)
+            w->objects[kept++] = w->objects[i];
+    w->object_count = kept;
 }
 
 const struct witness_record *fake_witness_record(const struct fake_witness *w, size_t i)

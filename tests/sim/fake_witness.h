@@ -29,8 +29,8 @@ void fake_witness_set_faults(struct fake_witness *w, bool are_enabled);
 /* Makes the next put of a record fail, and take effect after this long. */
 void fake_witness_delay_next_put(struct fake_witness *w, uint64_t by_ms);
 
-/* Loses all objects. */
-void fake_witness_wipe(struct fake_witness *w);
+/* Loses the objects whose names begin with the prefix. */
+void fake_witness_wipe(struct fake_witness *w, const char *prefix);
 
 /* Returns the i-th record that was ever stored, or NULL. */
 const struct witness_record *fake_witness_record(const struct fake_witness *w, size_t i);

@@ -94,7 +94,6 @@ static void test_leader_cut_off(struct scenario_run *s)
     reconnect_all(s);
 }
 
-/* The leader is the last to notice the end of each outage, and the first to notice the next. */
 static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
 {
     (void)transfer, (void)error;
@@ -124,6 +123,7 @@ static void test_short_terms(struct scenario_run *s)
                     TERMS);
 }
 
+/* The leader is the last to notice the end of each outage, and the first to notice the next. */
 static void test_outage(struct scenario_run *s)
 {
     enum { OUTAGES = 4, LAG_MS = 2000 };
@@ -144,6 +144,18 @@ static void test_outage(struct scenario_run *s)
         write_for(s, 7000);
     }
     scenario_expect(s, scenario_term(s) == term, "an outage for every member caused an election");
+}
+
+static void test_slow_leader_in_outage(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        cut(s, i, false);
+    write_for(s, RESUME_MS);
+    scenario_host(s, leader)->disk_faults.slow_us = 200 * 1000;
+    write_for(s, SETTLE_MS);
+    scenario_expect(s, scenario_leader(s) != leader, "the slow leader stayed");
+    reconnect_all(s);
 }
 
 static void test_first_repository_decides(struct scenario_run *s)
@@ -434,6 +446,7 @@ const struct scenario scenarios_of_archiving[] = {
     { "leader-cut-off", "archiving moves to a member that can reach the repository",
       test_leader_cut_off, 0 },
     { "outage-for-all", "an outage for every member causes no election", test_outage, 0 },
+    { "outage-slow-leader", "but a slow leader still gives way", test_slow_leader_in_outage, 0 },
     { "short-terms", "archiving keeps up while leaders change more than once a second",
       test_short_terms, 0 },
     { "first-repository", "leadership follows the first repository, and then the second",

@@ -323,7 +323,7 @@ static void test_half_forced(struct scenario_run *s)
 static void test_records_lost(struct scenario_run *s)
 {
     uint32_t leader = begin(s);
-    fake_witness_wipe(s->sim->fake_witness);
+    fake_witness_wipe(s->sim->fake_witness, "");
     site_power_off(s, leader + 1);
     expect_stopped(s, leader);
     scenario_expect(s, strstr(status_of(s, leader).problem, "missing"), "it does not say why");
@@ -348,7 +348,7 @@ static void expect_replaced(struct scenario_run *s, uint32_t leader)
 static void test_records_expired(struct scenario_run *s)
 {
     uint32_t leader = begin(s);
-    fake_witness_wipe(s->sim->fake_witness);
+    fake_witness_wipe(s->sim->fake_witness, "");
     expect_replaced(s, leader);
 }
 
@@ -404,7 +404,8 @@ static void test_registration(struct scenario_run *s)
     begin(s);
     if (prng_below(&s->rng, 2)) {
         scenario_advance(s, LONG_MS);
-        fake_witness_wipe(s->sim->fake_witness);
+        /* Losing the records too replaces the witness, which also renews the registration. */
+        fake_witness_wipe(s->sim->fake_witness, prng_below(&s->rng, 2) ? "witness/clusters/" : "");
         scenario_advance(s, 2 * LONG_MS);
     }
     for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++) {

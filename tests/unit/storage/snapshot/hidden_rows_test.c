@@ -6,6 +6,7 @@
 #include "storage/store/fault_handler.h"
 #include "storage/store/scrub.h"
 #include "storage/store/write.h"
+#include "storage/tree/rev.h"
 #include "tests/support/snapshot_rig.h"
 #include "tests/support/store_model.h"
 
@@ -100,6 +101,17 @@ Test(hidden_rows, in_the_history_are_detected)
 Test(hidden_rows, in_a_table_are_detected)
 {
     hidden_row_expect(rig.store->trees.table);
+}
+
+/* The tree's row count is right, so only the key's history shows the gap. */
+Test(hidden_rows, a_missing_version_is_detected)
+{
+    MDB_txn *txn;
+    const struct kv_revision missing = { .main = model.revision / 2 };
+    cr_assert_eq(mdb_txn_begin(rig.store->env, NULL, 0, &txn), MDB_SUCCESS);
+    cr_assert_eq(rev_tree_remove(txn, rig.store->trees.rev, missing), STORE_OK);
+    cr_assert_eq(mdb_txn_commit(txn), MDB_SUCCESS);
+    cr_assert_eq(scrub_all(), STORE_E_CORRUPT);
 }
 
 static void on_fault(enum store_fault fault)
