@@ -112,8 +112,11 @@ static struct api *standby_api(struct failover *t, uint32_t node)
 
 static bool lacks_token_key(const struct failover *t, struct api *api)
 {
-    return t->scenario_run.token &&
-           token_key_id(slice_of_text(t->scenario_run.token)) > api_auth(api)->token_keys[0].id;
+    if (!t->scenario_run.token)
+        return false;
+    /* The ID is 0 if the region was lost between `auth enable` and the first login. */
+    uint64_t id = token_key_id(slice_of_text(t->scenario_run.token));
+    return id == 0 || id > api_auth(api)->token_keys[0].id;
 }
 
 /* A standby cannot issue tokens, and one that has not caught up may serve no clients. If the
