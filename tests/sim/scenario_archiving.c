@@ -2,6 +2,7 @@
 #include "server/backup/archiver/archives.h"
 #include "server/cluster/change.h"
 #include "server/cluster/transfer.h"
+#include "server/members/epoch.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
 
@@ -156,6 +157,60 @@ static void test_slow_leader_in_outage(struct scenario_run *s)
     write_for(s, SETTLE_MS);
     scenario_expect(s, scenario_leader(s) != leader, "the slow leader stayed");
     reconnect_all(s);
+}
+
+/* Replaces the leader, after the other members have gone without one for seconds. Returns whether
+ * the successor skipped terms. */
+static bool slow_failover_skips_terms(struct scenario_run *s, uint32_t leader)
+{
+    uint64_t term = scenario_term(s);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        scenario_isolate(s, i);
+    if (!scenario_has_failed(s))
+        sim_host_kill(scenario_host(s, leader));
+    scenario_advance(s, RESUME_MS);
+    scenario_unblock_all(s);
+    scenario_advance(s, SETTLE_MS);
+    scenario_wait_serving(s, scenario_leader_except(s, leader));
+    bool has_skipped = scenario_term(s) >= term + EPOCH_SKIP_MIN;
+    reconnect_all(s);
+    scenario_heal(s);
+    return has_skipped;
+}
+
+static void test_followers_restart_in_outage(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        cut(s, i, coin(s));
+    write_for(s, RESUME_MS);
+    for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++) {
+        if (i == leader)
+            continue;
+        sim_host_kill(scenario_host(s, i));
+        scenario_advance(s, 100);
+        scenario_start_node(s, i);
+        scenario_wait_serving(s, i);
+    }
+    scenario_advance(s, 100); /* for the read that makes a follower ready */
+    scenario_expect(s, !slow_failover_skips_terms(s, leader), "a running cluster skipped terms");
+}
+
+/* The first leader dies while it still waits for the repository. */
+static void test_all_restart_in_outage(struct scenario_run *s)
+{
+    begin(s);
+    scenario_advance(s, SETTLE_MS);
+    for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++) {
+        cut(s, i, true);
+        sim_host_kill(scenario_host(s, i));
+    }
+    scenario_advance(s, 100);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        scenario_start_node(s, i);
+    uint32_t leader = scenario_leader(s);
+    scenario_advance(s, 200);
+    scenario_expect(s, slow_failover_skips_terms(s, leader), "a restarted cluster reuses terms");
 }
 
 static void test_first_repository_decides(struct scenario_run *s)
@@ -447,6 +502,10 @@ const struct scenario scenarios_of_archiving[] = {
       test_leader_cut_off, 0 },
     { "outage-for-all", "an outage for every member causes no election", test_outage, 0 },
     { "outage-slow-leader", "but a slow leader still gives way", test_slow_leader_in_outage, 0 },
+    { "outage-followers-restart", "a member that rejoined a running cluster skips no terms",
+      test_followers_restart_in_outage, 0 },
+    { "outage-all-restart", "but one that has only followed a suspended leader does",
+      test_all_restart_in_outage, 0 },
     { "short-terms", "archiving keeps up while leaders change more than once a second",
       test_short_terms, 0 },
     { "first-repository", "leadership follows the first repository, and then the second",

@@ -69,11 +69,12 @@ static bool is_uncompared(const struct archive *a)
     return ship_awaits_scan(a) && archive_slot(a)->index <= a->chain.opened.index;
 }
 
-/* Whether the cluster has restarted, and has not skipped terms since (epoch.h). */
+/* Whether the cluster has restarted, and has not skipped terms since (epoch.h). A follower becomes
+ * ready only under a leader that serves clients, and so has already settled that question. */
 static bool may_reuse_terms(const struct archive *a)
 {
     const struct chain *c = &a->chain;
-    return is_uncompared(a) && c->now.follows_outage &&
+    return is_uncompared(a) && c->now.follows_outage && !c->has_served_as_follower &&
            c->now.term < c->opened.term + EPOCH_SKIP_MIN && epoch_skippable(c->now.term) > 0;
 }
 
@@ -551,7 +552,10 @@ static void term_update(struct archive *a, uint64_t now_ms)
 {
     struct chain *c = &a->chain;
     uint64_t term = archive_leader_term(a);
-    if (node_status(a->options.node).raft.leader != 0)
+    const struct node_status status = node_status(a->options.node);
+    if (!c->has_served_as_follower && status.raft.role == RAFT_FOLLOWER)
+        c->has_served_as_follower = node_is_serving(a->options.node);
+    if (status.raft.leader != 0)
         c->led_ms = now_ms;
     else if (c->led_ms == 0 || now_ms > c->led_ms + BUSY_CHECK_MS)
         c->outage_ms = now_ms;

@@ -100,6 +100,7 @@ struct chain {
     struct raft_pos opened; /* the end of the log when this member started */
     uint64_t led_ms;        /* when this member last knew of a leader */
     uint64_t outage_ms;     /* when it started, or last had been without a leader for long */
+    bool has_served_as_follower;
     struct request request;
     uint8_t command[SUCCESSION_COMMAND_BYTES_MAX];
     bool is_submitting;
