@@ -15,7 +15,7 @@ test: deps ## every layer, with sanitizers: at most 10 minutes from a clean clon
 	+@$(BUILD) SAN=1 unit-bin crash-bin fuzz-bin sim-bin e2e-bin
 	@tests/run test
 
-test-slow: deps ## the remaining tests that CI runs
+test-slow: deps ## the remaining tests that CI runs; SCENARIO_SEEDS=1-20
 	+@$(BUILD) unit-bin crash-bin sim-bin e2e-bin
 	+@$(BUILD) SAN=1 unit-bin sim-bin e2e-bin
 	@tests/run slow
