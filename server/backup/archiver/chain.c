@@ -70,7 +70,7 @@ static bool is_uncompared(const struct archive *a)
 }
 
 /* Whether the cluster has restarted, and has not skipped terms since (epoch.h). A follower becomes
- * ready only under a leader that serves clients, and so has already settled that question. */
+ * ready only under a leader that serves clients, after which a skip is needless or too late. */
 static bool may_reuse_terms(const struct archive *a)
 {
     const struct chain *c = &a->chain;
