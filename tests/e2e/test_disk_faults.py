@@ -162,9 +162,7 @@ ERRORS = {
     "rename": ["EIO", "ENOSPC"],
     "remove": ["EIO"],
 }
-# Out of memory, no space, I/O error, and address in use: while a node is down, an outgoing connection may get
-# its port as an ephemeral port.
-EXITS = (1, 6, 8, 3)
+EXITS = (1, 6, 8)  # out of memory, no space, I/O error
 
 
 class Supervisor:

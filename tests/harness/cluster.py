@@ -1,11 +1,13 @@
 """Real holdfastd processes on loopback: start them, wait for log messages, kill, restart and stop them.
 
-Ports are ephemeral. There are no fixed sleeps: tests wait for a log message or for the process to exit. A
-thread per node drains its log, so that a verbose node never blocks on a full pipe.
+There are no fixed sleeps: tests wait for a log message or for the process to exit. A thread per node drains
+its log, so that a verbose node never blocks on a full pipe.
 """
 
 import codecs
 import contextlib
+import errno
+import fcntl
 import glob
 import json
 import os
@@ -28,32 +30,38 @@ STOPPED = -signal.SIGTERM  # the exit status after a graceful shutdown
 WAIT_S = 180  # for an event that must happen; no test asserts on how soon
 # etcdctl's default timeouts (5 s per command, 2 s to connect) are too short on a busy machine.
 LONG_TIMEOUTS = {"ETCDCTL_COMMAND_TIMEOUT": "60s", "ETCDCTL_DIAL_TIMEOUT": "20s"}
-assigned_ports = set()
+# A member's port is unbound before it starts and while it is down. So these avoid Linux's default ephemeral
+# range, from which any other socket could get it, and the range that holdfast-demo searches.
+PORTS = [*range(61000, 65536), *range(7000, 10000)]
 
 
-def is_ours(port):
-    """Partitions the ports among the workers of tests/run-e2e, so that no other worker takes the port of a
-    member that is temporarily down."""
-    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:])
-    count = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-    return port // 2 % count == worker  # Linux assigns odd ports
+def is_free(port):
+    with socket.socket() as probe:
+        try:
+            probe.bind(("", port))
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+            return False
+    return True
 
 
 def free_ports(count):
-    """Returns distinct ports that were just free. No port is returned twice, because the member that got it
-    first may be down and restart later."""
-    sockets, ports = [], []
-    try:
-        while len(ports) < count:
-            sockets.append(socket.socket())
-            sockets[-1].bind(("127.0.0.1", 0))
-            port = sockets[-1].getsockname()[1]
-            ports += [port] if is_ours(port) and port not in assigned_ports else []
-        assigned_ports.update(ports)
-        return ports
-    finally:
-        for s in sockets:
-            s.close()
+    """Returns the next free ports in PORTS. The user's test processes share one counter, so none of them
+    gets or even probes a port again until all the other ports have had their turn."""
+    path = os.path.join(tempfile.gettempdir(), f"holdfast-ports-{os.getuid()}")
+    with open(os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600), "r+") as counter:
+        fcntl.flock(counter, fcntl.LOCK_EX)
+        first = int(counter.read() or 0)
+        ports = []
+        for turn in range(first, first + len(PORTS)):
+            if len(ports) == count:
+                counter.seek(0)
+                counter.write(str(turn))
+                return ports
+            if is_free(port := PORTS[turn % len(PORTS)]):
+                ports.append(port)
+    raise AssertionError(f"fewer than {count} ports are free")
 
 
 class Node:
