@@ -1,11 +1,16 @@
 """What `standby switch` and `standby promote` check, and what they tell the operator about the old region."""
 
+import concurrent.futures
+import contextlib
 import os
 import json
 import pathlib
 
+import grpc
+import pytest
+
 from harness.backup import wait_archived
-from harness.cluster import Cluster, holdfastctl, wait_until
+from harness.cluster import WAIT_S, Cluster, holdfastctl, wait_until
 from harness.metrics import metric
 from harness.standby import accepts_writes, gate, has_value, standby_of, standbys_of, state
 
@@ -88,8 +93,39 @@ def test_a_promotion_leaves_a_hung_repository_behind(archived, standby, reposito
         hang.unlink()
 
 
-def test_a_promotion_fails_if_the_new_cluster_is_fenced(archived, standby, repository):
-    """As a standby it cannot see the other promotion, but as a cluster it can."""
+@contextlib.contextmanager
+def late_fence(node):
+    """Yields the endpoint of a proxy, through which the fence seems to come just after the second poll."""
+    # FenceStatusResponse: only is_fenced, which starts the wait for the cluster to form, and then no fence.
+    responses = [b"\x10\x01", b""]
+
+    class Handler(grpc.GenericRpcHandler):
+        def service(self, details):
+            def forward(request, context):
+                if details.method.endswith("/FenceStatus") and responses:
+                    wait_until(lambda: b"MOVED" in holdfastctl(node.endpoint, "alarm", "list").stdout)
+                    return responses.pop(0)
+                with grpc.insecure_channel(node.endpoint, [("grpc.use_local_subchannel_pool", 1)]) as channel:
+                    try:
+                        return channel.unary_unary(details.method)(request, WAIT_S)
+                    except grpc.RpcError as error:
+                        context.abort(error.code(), error.details())
+            return grpc.unary_unary_rpc_method_handler(forward)
+
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(4), [Handler()])
+    port = server.add_insecure_port("127.0.0.1:0")
+    server.start()
+    try:
+        yield f"127.0.0.1:{port}"
+        assert not responses
+    finally:
+        server.stop(None).wait()
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_a_promotion_fails_if_the_new_cluster_is_fenced(archived, standby, repository, is_late):
+    """As a standby it cannot see the other promotion, but as a cluster it can. After a late fence, the
+    command retries a read until its wait is over."""
     cut = gate(standby, repository)
     standby.flags[3] = repository
     other = standby_of(archived, repository, "other")
@@ -100,7 +136,8 @@ def test_a_promotion_fails_if_the_new_cluster_is_fenced(archived, standby, repos
             node.kill()
         cut.touch()
         holdfastctl(other.endpoint, "standby", "promote")
-        result = holdfastctl(standby.endpoint, "standby", "promote", "--without-archive", check=False)
+        with late_fence(standby) if is_late else contextlib.nullcontext(standby.endpoint) as endpoint:
+            result = holdfastctl(endpoint, "standby", "promote", "--without-archive", check=False)
         assert result.returncode == 1 and b"the new cluster is fenced: timeline 2" in result.stderr
     finally:
         other.kill()

@@ -60,12 +60,14 @@ static enum promotion_phase standby_phase(struct promotion *p, const Holdfastpb_
 }
 
 /* The fence is read again after the revision, since only a cluster that serves clients is known to
- * have adopted its record or done without. */
+ * have adopted its record or done without. A read that failed may have been refused by a new fence
+ * for so long that this is the last poll. */
 static enum promotion_phase member_phase(struct promotion *p, const struct ctl *ctl)
 {
     Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &p->why);
-    bool is_serving = fence && !fence->is_fenced && ctl_revision_read(ctl, &p->revision, &p->why);
-    if (is_serving) {
+    bool is_serving = false;
+    if (fence && !fence->is_fenced) {
+        is_serving = ctl_revision_read(ctl, &p->revision, &p->why);
         holdfastpb__fence_status_response__free_unpacked(fence, NULL);
         fence = ctl_fence_get(ctl, &p->why);
     }
