@@ -169,6 +169,7 @@ class Host(Node):
         self.uptime_s = number * 100000  # initial value of its monotonic clock
         self.is_ending = False
         self.was_corrupted = False
+        self.successor = None  # the spare host that is reserved for its replacement
         self.runs = []  # a Span for each process
         self.leaderships = []  # a Span for each term in which it was leader
         self.line = ""  # the incomplete last line of the log
@@ -353,33 +354,33 @@ class Testbed:
         self.nodes.remove(old)
         self.leaving.append(old)
 
-    def join(self, zone=""):
+    def spare_for(self, old):
+        """Returns the same host each time, because a request that names it may still take effect."""
+        old.successor = old.successor or self.free.pop(0)
+        return old.successor
+
+    def start_successor(self, old):
         """Starts a new member on a spare host with an empty disk."""
-        new = Host(self, self.free.pop(0), zone)
-        new.flags += ["--join", self.nodes[-1].peer_url]
+        new = Host(self, self.spare_for(old), old.zone)
+        new.flags += ["--join", ",".join(n.peer_url for n in self.nodes)]  # some may not have joined yet
         self.nodes.append(new.start())
 
     def replace(self, old):
-        """Replaces a member. Returns False if the cluster did not accept the change."""
-        peer_url = f"{self.tls.scheme}://10.0.0.{self.free[0]}:2380"
+        """Replaces a member. Returns False if the change was refused or its outcome is unknown."""
+        peer_url = f"{self.tls.scheme}://10.0.0.{self.spare_for(old)}:2380"
         if self.ctl(self.endpoints, "member", "replace", old.name, peer_url) is None:
             # The response may have been lost.
             if not any(peer_url in m["peerURLs"] for m in self.members().values()):
                 return False
-        self.join(old.zone)
+        self.start_successor(old)
         return True
 
-    def remove(self, old):
-        """Removes a member. Returns False if the cluster did not accept the change."""
-        member = self.members().get(old.name)
-        if not member:
-            return False
-        if self.ctl(self.endpoints, "member", "remove", f"{member['ID']:x}") is None:
-            left = self.members()
-            if not left or old.name in left:
-                return False
-        self.leave(old)
-        return True
+    def remove(self, member_id):
+        """Removes a member. Returns False if the change was refused or its outcome is unknown."""
+        if self.ctl(self.endpoints, "member", "remove", f"{member_id:x}") is not None:
+            return True
+        left = self.members()
+        return bool(left) and all(m["ID"] != member_id for m in left.values())
 
     def revive(self):
         """Restarts the members that have exited, as a service manager would."""
@@ -400,8 +401,9 @@ class Testbed:
     def has_settled(self):
         """Retries the pending membership changes, and returns whether all have completed."""
         self.revive()
-        while self.changes and self.changes[0]():
-            self.changes.pop(0)
+        for change in list(self.changes):  # one may be refused until a later one has completed
+            if change():
+                self.changes.remove(change)
         members = self.members() if self.leaving and not self.changes else {}
         return not self.changes and (not self.leaving or (
             set(members) == {n.name for n in self.nodes}
