@@ -1,5 +1,5 @@
-"""Makes the shared fixtures available to every end-to-end test, skips those that emulation cannot run, and
-removes the files of those that pass."""
+"""Makes the shared fixtures available to every end-to-end test, fails those in which a program crashed, skips
+those that emulation cannot run, and removes the files of those that pass."""
 
 import shutil
 import sys
@@ -8,10 +8,28 @@ import pytest
 
 pytest.register_assert_rewrite("harness")
 
+from harness import crashes  # noqa: E402
 from harness.cluster import HOLDFASTD  # noqa: E402
 from harness.fixtures import *  # noqa: E402, F403
 
 HAS_FAILED = pytest.StashKey[bool]()
+
+
+@pytest.fixture(scope="session")
+def record_reports():
+    with crashes.sanitizer_reports() as record:
+        yield record
+
+
+def check_crashes(record_reports):
+    yield
+    record_reports()
+    crashes.check()
+
+
+# Autouse fixtures are torn down last, after the clusters of their scope.
+no_crash_in_test = pytest.fixture(check_crashes, autouse=True, name="no_crash_in_test")
+no_crash_in_module = pytest.fixture(check_crashes, autouse=True, name="no_crash_in_module", scope="module")
 
 
 def architecture(program):

@@ -50,8 +50,7 @@ def history_differences(workload, ours, etcd):
                 yield f"revision {revision}\netcd: {expected}\nours: {got}"
 
 
-@pytest.mark.parametrize("size, seed", [
-    pytest.param(1, 1, marks=pytest.mark.sanitized), (1, 2), (1, 3), (1, 4), (3, 5), (3, 6)])
+@pytest.mark.parametrize("size, seed", [(1, 1), (1, 2), (1, 3), (1, 4), (3, 5), (3, 6)])
 def test_random_requests(size, seed):
     workload = Workload(seed)
     with Cluster(1, node_class=Etcd) as reference, Cluster(size) as cluster:

@@ -8,7 +8,7 @@ import pytest
 from harness import file_systems
 from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, holdfastctl, run, status, wait_until
 from harness.faults import FAST, Rpc, flush
-from harness.metrics import metric
+from harness.metrics import metric, skip_if_sanitized
 from harness.rpc import pb
 
 MIB = 1 << 20
@@ -74,6 +74,8 @@ def test_on_a_file_system(name):
 @pytest.mark.native("needs more than these limits")
 @pytest.mark.parametrize("name", LIMITS)
 def test_under_a_limit(name):
+    if name in ("address space", "data"):
+        skip_if_sanitized()
     prefix = ["prlimit", *LIMITS[name]]
     if os.geteuid() == 0:  # exempt from the limit on locked memory
         prefix += ["setpriv", "--bounding-set=-ipc_lock"]

@@ -32,7 +32,6 @@ def node():
         yield member
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("workload", ["put", "put-random", "put-one", "txn", "get",
                                       "get-serializable", "range", "count", "mixed", "echo"])
 def test_workload(node, workload):

@@ -16,7 +16,7 @@ from harness.faults import Rpc, cpu_seconds
 from harness.http2 import (DATA, GRPC, HTTP, POST, RESET, WINDOW_UPDATE, attacker, field, fields, frame,
                            message)
 from harness.locks import LOCK, Service, lock_request
-from harness.metrics import MB, anon_bytes, metric, watches
+from harness.metrics import MB, anon_bytes, metric, skip_if_sanitized, watches
 from harness.protobuf import number_field
 from harness.rpc import DEADLINE_S, TIMED_OUT
 
@@ -221,6 +221,7 @@ def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(nod
         before = anon_bytes(node)
         attacker(stack, node).rpc(count, "KV/Txn", txn)
         wait_until(lambda: metric(node, "holdfast_response_bytes") > count * ranges * len(value))
+        skip_if_sanitized()
         wait_until(lambda: anon_bytes(node) - before < 1.5 * metric(node, "holdfast_response_bytes"))
 
 

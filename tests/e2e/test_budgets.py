@@ -23,7 +23,7 @@ from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, leader_of, run, 
 from harness.gateway import PASSWORDS, connect, login, post
 from harness.http2 import (DATA, END_HEADERS, GRPC, HEADERS, HTTP, POST, PREFACE, SETTINGS, field, fields,
                            frame, message)
-from harness.metrics import MB, anon_bytes, metric
+from harness.metrics import MB, anon_bytes, metric, skip_if_sanitized
 from harness.small_machine import FILES_MAX, SOCKETS_MAX
 
 FILES = min(2048, FILES_MAX)  # per member, so that the connection limit is cheap to reach
@@ -172,9 +172,10 @@ def test_attack(node, name, attacker):
     latencies.sort()
     print(f"\n{name}, {attacker}: p99 {latencies[len(latencies) * 99 // 100] * 1000:.0f} ms,"
           f" {(peak - before) // MB} MiB")
-    assert peak - before < (USER_BYTES if attacker in PASSWORDS else ANONYMOUS_BYTES)
     wait_until(lambda: metric(node, "holdfast_connections_open") < 10, "connections outlive their clients")
     assert metric(node, "holdfast_loop_timers_refused_total") == 0
+    skip_if_sanitized()
+    assert peak - before < (USER_BYTES if attacker in PASSWORDS else ANONYMOUS_BYTES)
 
 
 def test_a_renewal_does_not_wait_for_the_permission_checks_of_a_closed_connection(node):

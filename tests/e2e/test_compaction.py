@@ -10,7 +10,6 @@ COMPACTED = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision has been compa
 FUTURE = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision is a future revision")
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("physical", [False, True])
 def test_reads_around_the_compacted_revision(client, prefix, physical):
     revisions = [client.put(prefix + b"k", b"%d" % i).header.revision for i in range(5)]
@@ -53,7 +52,6 @@ def test_compacting_at_the_latest_revision_keeps_live_keys(client, prefix):
     assert deleted.deleted == 200
 
 
-@pytest.mark.sanitized
 def test_the_file_shrinks(client, prefix):
     """Defragment reclaims the space of compacted values and keeps the live ones."""
     def size():

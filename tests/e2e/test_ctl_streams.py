@@ -37,7 +37,6 @@ def endpoint(cluster):
     return cluster.nodes[-1].endpoint
 
 
-@pytest.mark.sanitized
 def test_watch(endpoint):
     holdfastctl(endpoint, "put", "watched/a", "0")
     with Running(endpoint, "watch", "watched/", "--prefix", "--rev=1") as watch:

@@ -9,6 +9,7 @@ import pytest
 
 from harness.cluster import HOLDFASTCTL, Cluster, Etcd, NewEtcd, Node, etcdctl, holdfastctl, run, status
 from harness.membership import get, put
+from harness.metrics import skip_if_sanitized
 from harness.rpc import Client, Put
 
 PAGE_BYTES = 4096
@@ -122,6 +123,7 @@ def test_etcd_refuses_the_directory_and_leaves_it_unchanged(etcd_class, is_blank
 
 
 def test_a_small_address_space_limits_the_store_instead_of_preventing_the_start():
+    skip_if_sanitized()
     class Limited(Node):
         def command(self):
             return ["prlimit", f"--as={400 << 30}", *super().command()]
@@ -134,6 +136,7 @@ def test_a_small_address_space_limits_the_store_instead_of_preventing_the_start(
 
 def test_a_store_from_a_large_address_space_is_readable_in_a_small_one(node):
     """The file records the map size of 4 TiB. Some arm64 kernels have 39 address bits, or 512 GiB."""
+    skip_if_sanitized()
     for command in ["snapshot", "status", database(node)], ["recover", "plan", node.data_dir]:
         expected = run([HOLDFASTCTL, *command]).stdout
         assert run(["prlimit", f"--as={400 << 30}", HOLDFASTCTL, *command]).stdout == expected

@@ -38,7 +38,6 @@ def refused(endpoint, *arguments):
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 def test_put_get_del(seeded):
     assert out(seeded, "put", "etcdctl/k", "v") == "OK\n"
     assert out(seeded, "put", "etcdctl/k", "w", "--prev-kv") == "OK\netcdctl/k\nv\n"
@@ -75,7 +74,6 @@ def test_range_flags(seeded):
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 def test_txn(seeded):
     request = b'value("k/b") = "vb"\nversion("k/a") > "1"\n\nput etcdctl/t "1 2"\nget k/b\n\nget q\n\n'
     lines = out(seeded, "txn", stdin=request).split()
@@ -110,7 +108,6 @@ def test_endpoints_and_members(cluster, seeded, form):
         assert node.name in listed and node.peer_url in listed and node.client_url in listed
 
 
-@pytest.mark.sanitized
 def test_status_in_json(cluster, seeded):
     leader_of(cluster)  # wait until all agree on the leader
     rows = json.loads(out(cluster.endpoints, "endpoint", "status", "-w", "json"))
@@ -183,7 +180,6 @@ def test_holdfastctl_matches_etcdctl_for_writes(seeded, form):
     out(seeded, "del", "w/", "--prefix")
 
 
-@pytest.mark.sanitized
 def test_holdfastctl_matches_etcdctl_for_errors(seeded):
     def error(tool, command):
         result = tool(seeded, *command, check=False)

@@ -18,14 +18,12 @@ def raw(client, path, payload=b"", timeout_s=WAIT_S):
     return "OK", ""
 
 
-@pytest.mark.sanitized
 def test_unknown_service_and_method(client):
     assert raw(client, "/no.Such/Method") == ("UNIMPLEMENTED", "unknown service no.Such")
     assert raw(client, "/etcdserverpb.KV/Nothing") == (
         "UNIMPLEMENTED", "unknown method Nothing for service etcdserverpb.KV")
 
 
-@pytest.mark.sanitized
 def test_malformed_message(client):
     code, _ = raw(client, "/etcdserverpb.KV/Put", b"\xff\xff\xff")
     assert code == "INTERNAL"
@@ -45,7 +43,6 @@ def nested(levels):
     return b"".join(reversed(parts))
 
 
-@pytest.mark.sanitized
 def test_deeply_nested_transactions(client):
     """No depth may overflow the server's stack."""
     assert raw(client, "/etcdserverpb.KV/Txn", nested(100)) == ("OK", "")
@@ -104,7 +101,6 @@ def test_hasleader_succeeds_with_a_leader(client):
     assert client.send(Put(key=b"k"), metadata=[("hasleader", "true")]).header.revision > 1
 
 
-@pytest.mark.sanitized
 def test_without_a_leader():
     """On the last of three members, requests that need a quorum fail at the client's deadline, or immediately
     if the client requires a leader. Other requests succeed."""

@@ -13,7 +13,7 @@ from harness.cluster import WAIT_S, Cluster, leader_of, wait_until
 from harness.faults import FAST, Rpc, error_of, flush
 from harness.http2 import (ACK, DATA, GRPC, HTTP, POST, RESET, SETTINGS, WINDOW_UPDATE, AttackScenario, field,
                            fields, frame, message, path, raw, read_all, read_exactly)
-from harness.metrics import MB, anon_bytes, metric
+from harness.metrics import MB, anon_bytes, metric, skip_if_sanitized
 from harness.protobuf import chunk_of
 from harness.small_machine import OPEN_CALLS, RESPONSE_MEMORY
 
@@ -293,6 +293,7 @@ def test_a_header_bomb_closes_its_connection(node, scenario, blocks, references)
 
 def test_memory_is_released_after_the_attacks(node):
     """The same process has been through all of the attacks above."""
+    skip_if_sanitized()
     wait_until(lambda: anon_bytes(node) < node.idle_bytes + 50 * MB, "the memory was not released")
 
 

@@ -14,7 +14,7 @@ from etcd3 import etcdrpc as pb
 from harness.certs import Authority
 from harness.cluster import WAIT_S, Cluster, wait_until
 from harness.http2 import DATA, WINDOW_UPDATE, Attacker, field, fields, frame, message
-from harness.metrics import MB, anon_bytes, metric
+from harness.metrics import MB, anon_bytes, metric, skip_if_sanitized
 from harness.tls import TlsNode, server_flags
 
 CALL_BYTES = 12 << 10
@@ -51,6 +51,7 @@ def growth(node, one_round):
     before = anon_bytes(node)
     for _ in range(ROUNDS):
         one_round()
+    skip_if_sanitized()
     return lambda: anon_bytes(node) - before
 
 

@@ -16,7 +16,7 @@ from etcd3 import etcdrpc as pb
 from harness.cluster import WAIT_S, Cluster, wait_until
 from harness.faults import FAST, Rpc
 from harness.http2 import SETTINGS, WINDOW_UPDATE, Attacker, fields, frame, message
-from harness.metrics import anon_bytes, metric
+from harness.metrics import anon_bytes, metric, skip_if_sanitized
 
 FIXED_BYTES = 64 << 10
 PAGE = b"GET /console/runbook.md HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -143,4 +143,5 @@ def test_draining_connections_keep_no_response_in_the_process(node):
             wait_until(lambda: member_end(s)["w"] > FIXED_BYTES // 2)
             s.shutdown(socket.SHUT_WR)
         wait_until(lambda: metric(node, "holdfast_response_bytes") == 0)
+        skip_if_sanitized()
         assert anon_bytes(node) - before < count * FIXED_BYTES

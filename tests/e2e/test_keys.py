@@ -14,7 +14,6 @@ MIB = 1 << 20
 REQUEST_BYTES_MAX = MIB * 3 // 2
 
 
-@pytest.mark.sanitized
 def test_binary(client, prefix):
     pairs = {prefix + key: value for key, value in [
         (b"\0", b"\0\0"), (b"\0\0", b""), (b"", b"\xff"), (b"a\0b", b"\0a"), (b"a", b"\r\n"),
@@ -28,7 +27,6 @@ def test_binary(client, prefix):
     assert client.get(prefix + b"\0\0") == b""
 
 
-@pytest.mark.sanitized
 def test_long_keys_in_order(client, prefix):
     """Keys around LMDB's 511-byte limit and multiples of it, which differ early, late, at the end, or only in
     length."""
@@ -117,7 +115,6 @@ def test_a_large_response_does_not_fail_concurrent_calls(client, prefix):
     assert response.result().deleted == 16
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("request_without_key", [
     Range(), Range(range_end=b"\0"), Put(value=b"v"), Delete(), Delete(range_end=b"z"),
     Txn(compare=[Compare()]), txn(success=[Put()]), txn(failure=[Delete()]),

@@ -52,7 +52,6 @@ def node():
         yield cluster.nodes[0]
 
 
-@pytest.mark.sanitized
 @pytest.mark.tsan
 @pytest.mark.parametrize("options", [
     dict(), dict(serializable=True), dict(sort_order=Range.ASCEND), dict(keys_only=True), dict(count_only=True),
@@ -132,7 +131,6 @@ def fresh_node():
         yield cluster.nodes[0]
 
 
-@pytest.mark.sanitized
 def test_later_changes_are_invisible_until_a_compaction_ends_the_response(fresh_node):
     with contextlib.ExitStack() as stack:
         client = stack.enter_context(Client(fresh_node.endpoint))
@@ -150,7 +148,6 @@ def test_later_changes_are_invisible_until_a_compaction_ends_the_response(fresh_
         assert b"required revision has been compacted" in trailers
 
 
-@pytest.mark.sanitized
 def test_revoking_the_permission_ends_the_response(fresh_node):
     with contextlib.ExitStack() as stack:
         stack.enter_context(create_users(fresh_node.endpoint))

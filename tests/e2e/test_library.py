@@ -67,7 +67,6 @@ def test_it_exports_only_the_documented_names_and_leaves_the_process_alone(insta
     assert not list(filter(banned.search, symbols("--undefined-only")))
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("server", [Node, Etcd, NewEtcd])
 def test_the_whole_api(user, server):
     if server is NewEtcd and not os.path.exists(server.program):
@@ -100,13 +99,11 @@ def test_the_whole_api(user, server):
         assert program.wait() == 0
 
 
-@pytest.mark.sanitized
 def test_bad_arguments(user):
     done = run([user, "arguments"], env={"ETCDCTL_ENDPOINTS": f"127.0.0.1:{free_ports(1)[0]}"})
     assert done.stdout + done.stderr == b""
 
 
-@pytest.mark.sanitized
 def test_each_allocation_may_fail(installed):
     with SecureCluster(1) as cluster:
         assert cluster.start(build(installed, "library_user.c", WRAP, static=True), "memory").wait() == 0
@@ -131,7 +128,6 @@ HOSTILE = {
 }
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("name", HOSTILE)
 def test_a_hostile_server(user, name):
     response = HOSTILE[name]()

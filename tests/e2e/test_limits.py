@@ -13,6 +13,7 @@ from etcd3 import etcdrpc
 from harness.cluster import Cluster, Node
 from harness.faults import FAST, Rpc, error_of, resident_bytes
 from harness.http2 import GOAWAY, PING, PREFACE, SETTINGS, frame, raw, read_all, read_exactly
+from harness.metrics import skip_if_sanitized
 
 
 @pytest.fixture(scope="module")
@@ -134,6 +135,7 @@ def test_clients_that_never_read(node, witness):
             assert len(witness.get(b"witness").kvs) == 1
         grown = resident_bytes(node) - before
         print(f"20 clients that never read 30 MiB each: {grown / 1e6:.0f} MB more")
+        skip_if_sanitized()
         assert grown < 20 * 40e6, grown
 
 
@@ -154,6 +156,7 @@ def test_hpack_expanded_metadata_is_bounded(node, witness):
                 pass
         grown = resident_bytes(node) - before
         print(f"24,000 calls with 12 KB of metadata: {grown / 1e6:.0f} MB more")
+        skip_if_sanitized()
         assert grown < 100e6, grown
 
 

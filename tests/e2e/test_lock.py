@@ -8,7 +8,7 @@ import pytest
 from harness.cluster import Cluster, wait_until
 from harness.faults import Rpc
 from harness.locks import Service
-from harness.metrics import MB, anon_bytes, metric
+from harness.metrics import MB, anon_bytes, metric, skip_if_sanitized
 from harness.protobuf import bytes_field, number_field, read_fields
 from harness.rpc import DEADLINE_S, TIMED_OUT, Client, prefix_end
 
@@ -27,7 +27,6 @@ def wait_for_keys(client, prefix, count):
         pass
 
 
-@pytest.mark.sanitized
 def test_the_lock_is_granted_in_order(client, service, prefix):
     """Each waiter follows its predecessor. The key's create revision increases, and is the fencing token."""
     owners, threads = [], []
@@ -50,7 +49,6 @@ def test_the_lock_is_granted_in_order(client, service, prefix):
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 def test_revoking_the_lease_releases_the_lock(client, service, prefix):
     lease = service.lease()
     key = service.lock(prefix, lease)
@@ -63,7 +61,6 @@ def test_revoking_the_lease_releases_the_lock(client, service, prefix):
         "UNKNOWN", "etcdserver: key is not provided")
 
 
-@pytest.mark.sanitized
 def test_a_waiter_that_times_out_leaves_the_queue(client, service, prefix):
     key = service.lock(prefix)
     code, _ = service.refused("/v3lockpb.Lock/Lock", bytes_field(1, prefix), timeout_s=0.5)
@@ -73,7 +70,6 @@ def test_a_waiter_that_times_out_leaves_the_queue(client, service, prefix):
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 def test_election(client, service, prefix):
     election = "/v3electionpb.Election/"
     assert service.refused(election + "Leader", bytes_field(1, prefix)) == (
@@ -143,4 +139,5 @@ def test_idle_observers_keep_no_copy_of_the_value():
         rpc.put(b"e/1", bytes(MB))
         for observer in observers:
             assert len(next(observer)) > MB
+        skip_if_sanitized()
         wait_until(lambda: anon_bytes(node) < before + count // 2 * MB, "each observer keeps a megabyte")

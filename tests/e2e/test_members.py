@@ -22,7 +22,6 @@ def clients(trio):
         client.channel.close()
 
 
-@pytest.mark.sanitized
 def test_every_member_sees_the_last_write(clients):
     """Linearizability: a read on any member sees a write that was acknowledged before it started."""
     for i in range(60):
@@ -47,7 +46,6 @@ def test_every_kind_of_write_on_every_member(clients):
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 def test_counter_with_writers_on_every_member(clients):
     """Concurrent compare-and-swap on all members: no increment is lost or applied twice."""
     each = 25

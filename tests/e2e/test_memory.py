@@ -11,7 +11,7 @@ import pytest
 from etcd3 import etcdrpc as pb
 
 from harness.cluster import BUILD, WAIT_S, Cluster, Node, leader_of, revision_of, wait_until
-from harness.metrics import MB, anon_bytes, metric
+from harness.metrics import MB, anon_bytes, metric, skip_if_sanitized
 from harness.rpc import Client, Put
 
 DATA_BYTES = 170 * MB
@@ -40,6 +40,7 @@ def test_memory_is_released_after_a_burst():
         before = anon_bytes(node)
         bench(node, "put", total=2000, connections=64, in_flight=32, keys=2000, value_bytes=65536)
         peak = bench(node, "range", total=64, connections=64, in_flight=1, limit=100)
+        skip_if_sanitized()
         assert peak > before + 100 * MB
         wait_until(lambda: anon_bytes(node) < before + 50 * MB, "the memory was not released")
 
@@ -55,6 +56,7 @@ def test_lists_reuse_the_memory_of_earlier_lists():
         node = c.start().nodes[0]
         bench(node, "put", total=500, keys=500, value_bytes=4096)
         bench(node, "range", total=20, connections=1, keys=1, limit=500)
+        skip_if_sanitized()
         before = minor_faults(node)
         bench(node, "range", total=200, connections=1, keys=1, limit=500)
         assert minor_faults(node) - before < 200 * 100
@@ -62,6 +64,7 @@ def test_lists_reuse_the_memory_of_earlier_lists():
 
 class SmallNode(Node):
     def command(self):
+        skip_if_sanitized()
         return ["prlimit", f"--data={DATA_BYTES}", *super().command()]
 
 
@@ -143,4 +146,5 @@ def test_watches_of_a_large_revision_share_one_memory_limit():
             while not all(stream.done() for stream in streams):
                 peak = max(peak, anon_bytes(node))
             assert {stream.code().name for stream in streams} == {"RESOURCE_EXHAUSTED"}
+        skip_if_sanitized()
         assert peak < before + 2 * limit

@@ -31,7 +31,6 @@ def keys(client, **options):
     return b"".join(client.keys(b"range/", **options))
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("target, ascending", [
     (KEY, b"abcde"), (VERSION, b"bdaec"), (CREATE, b"abcde"), (MOD, b"bdeac"),
     (VALUE, b"debca")])
@@ -56,7 +55,7 @@ def test_ties_stay_in_key_order(client, order):
     assert [(kv.key, kv.value) for kv in reply.kvs] == expected
 
 
-def test_ties_stay_in_key_order(client, base):
+def test_equal_versions_stay_in_key_order(client, base):
     assert keys(client, sort_target=VERSION, sort_order=DESCEND) == b"caebd"
 
 
@@ -113,7 +112,6 @@ def test_range_bounds(client, base):
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 def test_history(client, base):
     def at(offset):
         return [(kv.key[-1:], kv.value) for kv in client.prefix(
@@ -195,7 +193,6 @@ def test_pagination_of_many_keys(client, prefix):
     assert client.prefix(prefix, revision=everything.header.revision).count == 1200
 
 
-@pytest.mark.sanitized
 def test_long_ranges_in_a_transaction_that_writes(client):
     """The responding member reads the ranges after the transaction, at its revision."""
     key = b"long/%04d"

@@ -30,7 +30,6 @@ def filled(client):
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 @pytest.mark.tsan
 def test_equals_range(filled):
     for options in [dict(), dict(limit=7), dict(limit=2999), dict(limit=3000), dict(keys_only=True),
@@ -71,7 +70,6 @@ def test_all_chunks_are_from_one_revision(filled):
     assert merged.kvs[-1].value == b"v" * 1000
 
 
-@pytest.mark.sanitized
 def test_invalid_requests_are_rejected(client):
     for request, error in [
             (dict(), ("INVALID_ARGUMENT", "etcdserver: key is not provided")),

@@ -9,7 +9,6 @@ from harness.reflection import file_of, reflect
 VERSIONS = ["v1", "v1alpha"]
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("version", VERSIONS)
 def test_all_services_are_described(client, version):
     (number, response), = reflect(client, version, bytes_field(7, b""))

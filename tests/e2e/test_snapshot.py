@@ -56,7 +56,6 @@ def etcd_snapshot(tmp_path_factory):
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 def test_five_members_from_one_snapshot_of_etcd(etcd_snapshot):
     path, _, keys, revision = etcd_snapshot
     with Cluster(5) as cluster:
@@ -166,7 +165,6 @@ class CuttingProxy:
                 end.shutdown(socket.SHUT_RDWR)
 
 
-@pytest.mark.sanitized
 def test_save_resumes_after_lost_connections(tmp_path):
     saved = tmp_path / "db"
     with Cluster(1) as cluster:

@@ -7,6 +7,7 @@ import shutil
 
 from harness.backup import fill, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, control, holdfastctl, leader_of, run, record_of_directory, wait_until
+from harness.metrics import skip_if_sanitized
 from harness.standby import has_value, restore, standby_of, timelines
 
 
@@ -176,6 +177,7 @@ def test_the_tail_of_a_deposed_leader_is_not_reported_and_hides_nothing(archived
     assert status == 1 and "the content does not match the file name" in messages
     with open(planted, "wb") as file:
         file.truncate(1 << 30)
+    skip_if_sanitized()
     result = run(["prlimit", f"--data={1 << 30}", HOLDFASTCTL, "standby", "lost", "--repository", repository],
                  check=False)
     assert result.returncode == 1 and planted.name.encode() in result.stderr

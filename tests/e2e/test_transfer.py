@@ -51,7 +51,6 @@ def test_move_leader_refuses_as_etcd_does(trio):
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 def test_sigterm_transfers_leadership():
     """Another member is leader before the old leader's port closes, so there is no failure to detect and no
     election timeout to wait for."""

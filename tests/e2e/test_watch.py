@@ -73,7 +73,6 @@ def stream(client):
         yield stream
 
 
-@pytest.mark.sanitized
 def test_key_and_prefix(client, stream, prefix):
     a, b = prefix + b"a", prefix + b"b"
     one = stream.create(key=a)
@@ -111,7 +110,6 @@ def test_from_the_future(client, stream, prefix):
     assert stream.events(2) == [(PUT, prefix, b"3", now + 3), (PUT, prefix, b"4", now + 4)]
 
 
-@pytest.mark.sanitized
 def test_a_transaction_arrives_in_one_response(client, stream, prefix):
     stream.create(key=prefix, range_end=prefix_end(prefix), prev_kv=True)
     client.put(prefix + b"b", b"old")
@@ -133,7 +131,6 @@ def test_filters(client, stream, prefix):
     assert [(r.watch_id, r.events[0].type) for r in seen] == [(puts, PUT), (deletes, DELETE)]
 
 
-@pytest.mark.sanitized
 def test_ids_and_invalid_requests(client, stream, prefix):
     assert stream.create(WATCH_ID_7, key=prefix).watch_id == 7
     for refused, reason in [
@@ -152,7 +149,6 @@ def test_ids_and_invalid_requests(client, stream, prefix):
     assert stream.create(WATCH_ID_7, key=prefix).watch_id == 7
 
 
-@pytest.mark.sanitized
 def test_compacted(client, stream, prefix):
     """A deletion at the compacted revision is still delivered (etcd issues 18089 and 19179)."""
     first = client.put(prefix, b"0").header.revision
@@ -240,7 +236,6 @@ def test_progress_of_a_stream(client, stream, prefix):
     assert progress.header.revision >= revision
 
 
-@pytest.mark.sanitized
 def test_progress_at_intervals():
     with Cluster(1, ["--watch-progress-notify-interval=100ms"]) as cluster:
         cluster.start()
@@ -255,7 +250,6 @@ def test_progress_at_intervals():
 
 
 @pytest.mark.smoke
-@pytest.mark.sanitized
 def test_a_watch_survives_a_failover():
     """A watch survives the loss of one member. After the loss of quorum it fails, if its client requires a
     leader."""

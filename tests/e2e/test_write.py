@@ -116,7 +116,6 @@ def test_writes_overtake_the_revocation_of_a_large_lease(cluster, client, prefix
     assert [kv.version for kv in client.prefix(prefix).kvs] == [1, 1]
 
 
-@pytest.mark.sanitized
 def test_revisions(client, prefix):
     at = client.revision()
     assert client.put(prefix + b"a").header.revision == at + 1
@@ -138,7 +137,6 @@ def holds(client, **compare):
     return client.send(Txn(compare=[Compare(**compare)])).succeeded
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("target, field", [
     (Compare.VERSION, "version"), (Compare.CREATE, "create_revision"),
     (Compare.MOD, "mod_revision"), (Compare.LEASE, "lease"), (Compare.VALUE, "value")])
@@ -163,7 +161,6 @@ def test_compare_absent(client, prefix):
         assert not holds(client, key=prefix, target=Compare.VALUE, result=result, value=b"")
 
 
-@pytest.mark.sanitized
 def test_compare_range(client, prefix):
     for key, value in [(b"a", b"x"), (b"b", b"x"), (b"c", b"y")]:
         client.put(prefix + key, value)
@@ -190,7 +187,6 @@ def test_both_branches(client, prefix):
     assert second.responses[0].response_range.kvs[0].value == b"then"
 
 
-@pytest.mark.sanitized
 def test_nested(client, prefix):
     """The inner comparison sees the state before the transaction. The inner range sees its writes."""
     absent = [Compare(key=prefix + b"a", target=Compare.VERSION, result=EQUAL, version=0)]
@@ -213,7 +209,6 @@ def delete(start, end=None):
     return Delete(key=b"dup/" + start, range_end=b"dup/" + end if end else b"")
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("ops", [
     [put(b"a"), put(b"a")],
     [put(b"a"), put(b"b"), put(b"c"), put(b"a")],
@@ -271,7 +266,6 @@ def test_nesting_counts_as_operations(client, prefix):
     assert client.refused(request) == TOO_MANY
 
 
-@pytest.mark.sanitized
 @pytest.mark.parametrize("value_bytes", [3, 1 << 20])
 def test_responses_with_flushed_records(value_bytes):
     """A write must return older records correctly when they are already on disk, where large ones are split

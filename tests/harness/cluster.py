@@ -5,7 +5,6 @@ its log, so that a verbose node never blocks on a full pipe.
 """
 
 import codecs
-import contextlib
 import errno
 import fcntl
 import glob
@@ -20,11 +19,16 @@ import threading
 import time
 import urllib.request
 
+from harness import crashes
 from harness.small_machine import confined
 
 BUILD = os.path.abspath(os.environ.get("HOLDFAST_BUILD", "build"))
 HOLDFASTD = os.path.join(BUILD, "holdfastd")
 HOLDFASTCTL = os.path.join(BUILD, "holdfastctl")
+IS_SANITIZED = os.path.basename(BUILD) == "san"
+# These builds look for leaks, or write their coverage counters, only at the end of a graceful shutdown.
+REPORTS_AT_EXIT = IS_SANITIZED or os.path.basename(BUILD) == "cov"
+SHUTDOWN_S = 10  # after which such a build is killed too, since a test may leave its disk or repository hung
 READY = "ready to serve client requests"
 STOPPED = -signal.SIGTERM  # the exit status after a graceful shutdown
 WAIT_S = 180  # for an event that must happen; no test asserts on how soon
@@ -177,6 +181,7 @@ class Node:
         self.reader.join()
         self.process.stderr.close()
         self.process = None
+        crashes.record_exit(self.name, code, self.log)
         return code
 
     def signal(self, number):
@@ -202,6 +207,22 @@ class Node:
 class Etcd(Node):
     """Debian's etcd, which has the same flags and logs the same readiness message."""
     program = os.path.abspath(os.path.join("build", "debian", "usr", "bin", "etcd"))
+
+
+def shut_down(*nodes):
+    """Ends the nodes after a test, in whatever state it has left them."""
+    running = [n for n in nodes if REPORTS_AT_EXIT and n.process is not None and not isinstance(n, Etcd)]
+    for n in running:
+        n.signal(signal.SIGTERM)
+        n.signal(signal.SIGCONT)
+    deadline = time.monotonic() + SHUTDOWN_S
+    for n in running:
+        try:
+            n.process.wait(max(0, deadline - time.monotonic()))
+        except subprocess.TimeoutExpired:
+            print("exempt: a member was killed before it could check for leaks or write its coverage")
+    for n in nodes:
+        n.kill()
 
 
 class Cluster:
@@ -231,21 +252,10 @@ class Cluster:
     def peer_urls(self):
         return ",".join(n.peer_url for n in self.nodes)
 
-    def write_coverage(self):
-        """A process writes its coverage counters when it exits, and loses them if it is killed."""
-        running = [n.process for n in self.nodes if n.process is not None]
-        for process in running:
-            process.terminate()
-        for process in running:
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                process.wait(10)
-
     def close(self):
-        if "HOLDFAST_COVERAGE" in os.environ:
-            self.write_coverage()
-        for n in self.nodes:
-            n.kill()
+        shut_down(*self.nodes)
         shutil.rmtree(self.directory, ignore_errors=True)
+        crashes.check()
 
     def __enter__(self):
         return self
@@ -258,6 +268,7 @@ def run(command, check=True, stdin=b"", env=None, timeout_s=WAIT_S):
     result = subprocess.run(
         command, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=timeout_s,
         env={**os.environ, **LONG_TIMEOUTS, **(env or {})})
+    crashes.record_exit(command, result.returncode, result.stderr.decode(errors="replace"))
     if check and result.returncode != 0:
         raise AssertionError(f"{command} exited with {result.returncode}:\n"
                              f"{result.stdout.decode(errors='replace')}\n"

@@ -6,7 +6,7 @@ The tests of a module share `cluster`, so a test that breaks a member starts its
 import pytest
 
 from harness.backup import RECIPIENT, Backup, fill, wait_archived
-from harness.cluster import Cluster, ctl, holdfastctl, wait_until
+from harness.cluster import Cluster, ctl, holdfastctl, shut_down, wait_until
 from harness.rpc import Client
 from harness.standby import Site, standby_of
 
@@ -65,7 +65,7 @@ def standby(archived, repository):
     fill(archived.nodes[0], "key", 20)
     node = standby_of(archived, repository, "standby")
     yield node
-    node.kill()
+    shut_down(node)
 
 
 @pytest.fixture
@@ -80,4 +80,4 @@ def site(tmp_path):
         site.put("old")
         wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
         yield site
-        site.standby.kill()
+        shut_down(site.standby)

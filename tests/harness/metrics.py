@@ -3,9 +3,18 @@
 import re
 import urllib.request
 
-from harness.cluster import WAIT_S
+import pytest
+
+from harness.cluster import IS_SANITIZED, WAIT_S
 
 MB = 1 << 20
+
+
+def skip_if_sanitized():
+    """Ends a test that is about to measure or limit memory. Call it as late as possible, so that the sanitizers
+    still see the test's workload."""
+    if IS_SANITIZED:
+        pytest.skip("measures or limits memory, which ASan inflates")
 
 
 def anon_bytes(node):
