@@ -7,8 +7,6 @@
 
 #include "tests/sim/scenario_run.h"
 
-enum { DRILL_SEEDS = 2 };
-
 const char *drill_name(size_t number); /* NULL: past the last drill */
 /* Runs the drill. The cluster must have three nodes and an archive. */
 void drill_run(struct scenario_run *s, const char *name);

@@ -17,7 +17,6 @@
 
 enum {
     RUNS = 500,
-    RUNS_OF_TEST = 60,
     RUNS_MAX = 100000,
     WRITE_EACH_US = 1000,
     WARM_UP_ROUNDS = 500,
@@ -230,11 +229,6 @@ static int failover_again(const char *name, uint64_t seed)
         return us == UINT64_MAX;
     }
     return usage();
-}
-
-bool measure_failover_holds(void)
-{
-    return measure_failover(RUNS_OF_TEST);
 }
 
 /* ---- speed ---- */

@@ -2,43 +2,32 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/times.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/assert.h"
 #include "tests/sim/drill.h"
-#include "tests/sim/measure.h"
 #include "tests/sim/run.h"
 
 enum { EXIT_GOOD, EXIT_BAD, EXIT_USAGE, JOBS_MAX = 16, STANDBYS = 3 };
 
 static const struct scenario *const tables[] = {
-    scenarios_of_writes,      scenarios_of_compression,
-    scenarios_of_reads,       scenarios_of_elections,
-    scenarios_of_disks,       scenarios_of_members,
-    scenarios_of_watches,     scenarios_of_alarms,
-    scenarios_of_health,      scenarios_of_site_health,
-    scenarios_of_locks,       scenarios_of_leases,
-    scenarios_of_users,       scenarios_of_root_user,
-    scenarios_of_standbys,    scenarios_of_regions,
-    scenarios_of_spares,      scenarios_of_streaming,
-    scenarios_of_groups,      scenarios_of_upgrades,
-    scenarios_of_incidents,   scenarios_of_fences,
-    scenarios_of_blank_disks, scenarios_of_histories,
-    scenarios_of_archiving,   scenarios_of_archived_round_trips,
-    scenarios_of_forcing,     scenarios_of_switchovers,
-    scenarios_of_aborts,      scenarios_of_operators,
-    scenarios_of_healing,     scenarios_of_moves,
-    scenarios_of_sites,       scenarios_of_restores,
-    scenarios_of_storage,     scenarios_of_rebuilds,
-    scenarios_of_gaps,        scenarios_of_budgets,
-    scenarios_of_returns,     scenarios_of_stale_disks,
-    scenarios_of_integrity,   scenarios_of_damage,
-    scenarios_of_placement,   scenarios_of_slow_disks,
-    scenarios_of_round_trips, scenarios_of_site_round_trips,
+    scenarios_of_alarms,      scenarios_of_archiving,   scenarios_of_budgets,
+    scenarios_of_compression, scenarios_of_damage,      scenarios_of_disks,
+    scenarios_of_elections,   scenarios_of_fences,      scenarios_of_forcing,
+    scenarios_of_gaps,        scenarios_of_groups,      scenarios_of_healing,
+    scenarios_of_health,      scenarios_of_histories,   scenarios_of_incidents,
+    scenarios_of_integrity,   scenarios_of_leases,      scenarios_of_locks,
+    scenarios_of_members,     scenarios_of_moves,       scenarios_of_operators,
+    scenarios_of_placement,   scenarios_of_reads,       scenarios_of_regions,
+    scenarios_of_restores,    scenarios_of_returns,     scenarios_of_root_user,
+    scenarios_of_round_trips, scenarios_of_sites,       scenarios_of_slow_disks,
+    scenarios_of_spares,      scenarios_of_stale_disks, scenarios_of_standbys,
+    scenarios_of_storage,     scenarios_of_switchovers, scenarios_of_upgrades,
+    scenarios_of_users,       scenarios_of_watches,     scenarios_of_writes,
 };
 
-static const char FAILOVER[] = "failover";
 static const char DRILLS[] = "drills";
 
 struct run_args {
@@ -48,44 +37,22 @@ struct run_args {
     bool is_logged;
 };
 
-static bool is_of(const struct scenario *c, const struct scenario *table)
-{
-    while (table->name && table != c)
-        table++;
-    return table == c;
-}
-
 static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t seed)
 {
+    const struct scenario_run_options options = {
+        .seed = seed,
+        .node_count = c->nodes,
+        .spare_count = c->spares,
+        .standby_count = c->backup >= ARCHIVE_STANDBYS ? STANDBYS : 0,
+        .follows_members = c->backup == STREAMING_STANDBYS,
+        .is_archived = c->backup == ARCHIVE_ONLY,
+        .has_witness = c->has_witness,
+        .is_traced = r->is_traced,
+        .is_logged = r->is_logged,
+    };
     struct scenario_run s;
-    bool is_drill = c->run == NULL;
-    bool is_streaming = is_of(c, scenarios_of_streaming) || is_of(c, scenarios_of_aborts) ||
-                        is_of(c, scenarios_of_rebuilds);
-    bool has_region = is_streaming || is_of(c, scenarios_of_regions) ||
-                      is_of(c, scenarios_of_groups) || is_of(c, scenarios_of_switchovers) ||
-                      is_of(c, scenarios_of_gaps) || is_of(c, scenarios_of_returns);
-    scenario_run_open(
-        &s,
-        &(struct scenario_run_options){
-            .seed = seed,
-            .node_count = c->node_count ? c->node_count : 3,
-            .spare_count = is_of(c, scenarios_of_histories) ? c->node_count - 1
-                           : is_of(c, scenarios_of_healing) || is_of(c, scenarios_of_moves)
-                               ? c->node_count - HEALING_INITIAL_MEMBERS
-                               : 0,
-            .standby_count = has_region ? STANDBYS : 0,
-            .follows_members = is_streaming,
-            .is_archived = is_drill || is_of(c, scenarios_of_standbys) ||
-                           is_of(c, scenarios_of_operators) || is_of(c, scenarios_of_restores) ||
-                           is_of(c, scenarios_of_archiving) || is_of(c, scenarios_of_integrity) ||
-                           is_of(c, scenarios_of_archived_round_trips) ||
-                           is_of(c, scenarios_of_integrity) || is_of(c, scenarios_of_blank_disks) ||
-                           is_of(c, scenarios_of_forcing),
-            .has_witness = is_of(c, scenarios_of_sites) || is_of(c, scenarios_of_site_health) ||
-                           is_of(c, scenarios_of_site_round_trips),
-            .is_traced = r->is_traced,
-            .is_logged = r->is_logged });
-    if (is_drill)
+    scenario_run_open(&s, &options);
+    if (!c->run)
         drill_run(&s, c->name);
     else
         c->run(&s);
@@ -127,6 +94,13 @@ static bool child_end(const struct scenario *c, struct child *children, size_t c
     return status != 0;
 }
 
+static double children_cpu_s(void)
+{
+    struct tms used;
+    times(&used);
+    return (double)(used.tms_cutime + used.tms_cstime) / (double)sysconf(_SC_CLK_TCK);
+}
+
 /* Runs a scenario with all seeds, one process per CPU. */
 static bool run_seeds(const struct scenario *c, const struct run_args *r)
 {
@@ -135,6 +109,7 @@ static bool run_seeds(const struct scenario *c, const struct run_args *r)
     size_t jobs = processors < 1 ? 1 : processors > JOBS_MAX ? JOBS_MAX : (size_t)processors;
     size_t running = 0;
     unsigned bad = 0;
+    double began_s = children_cpu_s();
     for (uint64_t seed = r->seed_first; seed <= r->seed_last; seed++) {
         if (running == jobs) {
             bad += child_end(c, children, jobs);
@@ -149,18 +124,11 @@ static bool run_seeds(const struct scenario *c, const struct run_args *r)
     for (; running > 0; running--)
         bad += child_end(c, children, jobs);
     if (bad == 0)
-        printf("%s: good\n", c->name);
+        printf("%s: good, %.1f s\n", c->name, children_cpu_s() - began_s);
     else
         printf("%s: FAILED with %u of %lu seeds\n", c->name, bad,
                (unsigned long)(r->seed_last - r->seed_first + 1));
     return bad == 0;
-}
-
-static bool run_failover(void)
-{
-    bool is_good = measure_failover_holds();
-    printf("%s: %s\n", FAILOVER, is_good ? "good" : "FAILED");
-    return is_good;
 }
 
 static int list_all(void)
@@ -169,7 +137,6 @@ static int list_all(void)
         for (const struct scenario *c = tables[t]; c->name; c++)
             printf("%-26s %s\n", c->name, c->about);
     }
-    printf("%-26s %s\n", FAILOVER, "writes resume in time after each kind of leader loss");
     printf("%-26s %s\n", DRILLS, "the archive is restored after each of these faults:");
     for (size_t i = 0; drill_name(i); i++)
         puts(drill_name(i));
@@ -189,18 +156,11 @@ static int run_named(const char *name, const struct run_args *r)
             bad += !is_good;
         }
     }
-    struct run_args few = *r;
-    if (is_all && few.seed_first < few.seed_last)
-        few.seed_last = DRILL_SEEDS;
     for (size_t i = 0; drill_name(i); i++) {
         if (!is_all && strcmp(name, DRILLS) != 0 && strcmp(name, drill_name(i)) != 0)
             continue;
-        bool is_good = run_seeds(&(struct scenario){ .name = drill_name(i) }, &few);
-        good += is_good;
-        bad += !is_good;
-    }
-    if (is_all || strcmp(name, FAILOVER) == 0) {
-        bool is_good = run_failover();
+        const struct scenario drill = { .name = drill_name(i), .nodes = 3, .backup = ARCHIVE_ONLY };
+        bool is_good = run_seeds(&drill, r);
         good += is_good;
         bad += !is_good;
     }

@@ -200,16 +200,17 @@ static void test_disputed(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_alarms[] = {
-    { "quota", "puts fail at the quota, and resume once there is free space", test_quota, 0 },
-    { "copies", "queued puts that copy a value also stop at the quota", test_copies, 0 },
-    { "disks", "writes stop only while a majority of the disks is low", test_disks, 0 },
+    { "quota", "puts fail at the quota, and resume once there is free space", test_quota,
+      .nodes = 3 },
+    { "copies", "queued puts that copy a value also stop at the quota", test_copies, .nodes = 3 },
+    { "disks", "writes stop only while a majority of the disks is low", test_disks, .nodes = 3 },
     { "auto-compaction", "history is compacted automatically, but not too early",
-      test_auto_compaction, 0 },
+      test_auto_compaction, .nodes = 3 },
     { "kept-revisions", "automatic compaction keeps the configured number of revisions",
-      test_auto_compaction_by_revision, 1 },
+      test_auto_compaction_by_revision, .nodes = 1 },
     { "corrupt", "only the member that diverges from the majority is taken out of service",
-      test_corrupt, 0 },
+      test_corrupt, .nodes = 3 },
     { "disputed-hash", "a follower rejects clients while its hash differs from the leader's",
-      test_disputed, 0 },
-    { NULL, NULL, NULL, 0 },
+      test_disputed, .nodes = 3 },
+    { 0 },
 };

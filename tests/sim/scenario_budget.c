@@ -195,10 +195,12 @@ static void test_promotion(struct scenario_run *s)
 
 const struct scenario scenarios_of_budgets[] = {
     { "budget-pending", "injected damage allows for a change that is not appended yet",
-      test_pending_request, 5 },
-    { "budget-queued", "a requested change allows for those ahead of it", test_queued_request, 4 },
+      test_pending_request, .nodes = 5 },
+    { "budget-queued", "a requested change allows for those ahead of it", test_queued_request,
+      .nodes = 4 },
     { "budget-stopped", "injected damage allows for the logs of stopped nodes", test_stopped_nodes,
-      5 },
-    { "budget-promotion", "injected damage allows for automatic promotions", test_promotion, 4 },
+      .nodes = 5 },
+    { "budget-promotion", "injected damage allows for automatic promotions", test_promotion,
+      .nodes = 4 },
     { 0 },
 };

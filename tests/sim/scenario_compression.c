@@ -94,11 +94,12 @@ static void test_compressed_bad_frame(struct scenario_run *s)
 
 const struct scenario scenarios_of_compression[] = {
     { "compressed-slow-disk", "a slow follower delays no write, and catches up",
-      test_compressed_slow_disk, 0 },
-    { "compressed-bad-frame", "the leader refuses a damaged frame", test_compressed_bad_frame, 0 },
+      test_compressed_slow_disk, .nodes = 3 },
+    { "compressed-bad-frame", "the leader refuses a damaged frame", test_compressed_bad_frame,
+      .nodes = 3 },
     { "compressed-order", "a write keeps its place while it is compressed", test_compressed_order,
-      0 },
+      .nodes = 3 },
     { "compressed-catch-up", "a short log cannot overfill the memtables", test_compressed_catch_up,
-      0 },
+      .nodes = 3 },
     { 0 },
 };

@@ -113,12 +113,14 @@ static void test_slowest(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_elections[] = {
-    { "rejoin", "a partitioned node rejoins without an election", test_rejoin, 0 },
+    { "rejoin", "a partitioned node rejoins without an election", test_rejoin, .nodes = 3 },
     { "stall-leader", "a 200 ms stall of the leader's disk causes no election",
-      test_stall_of_leader, 0 },
+      test_stall_of_leader, .nodes = 3 },
     { "stall-follower", "a 200 ms stall of a follower's disk causes no election",
-      test_stall_of_follower, 0 },
-    { "stall-long", "a leader whose disk stalls for five seconds hands over", test_stall_long, 0 },
-    { "slowest", "a snapshot and a failover with the slowest links and disks", test_slowest, 5 },
+      test_stall_of_follower, .nodes = 3 },
+    { "stall-long", "a leader whose disk stalls for five seconds hands over", test_stall_long,
+      .nodes = 3 },
+    { "slowest", "a snapshot and a failover with the slowest links and disks", test_slowest,
+      .nodes = 5 },
     { 0 },
 };

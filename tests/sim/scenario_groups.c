@@ -235,24 +235,20 @@ static void test_rebuilt_after_the_loss(struct scenario_run *s)
     region_free(region);
 }
 
-const struct scenario scenarios_of_rebuilds[] = {
-    { "rebuilt-after-the-loss", "standbys that rebuild their copies need no member to be promoted",
-      test_rebuilt_after_the_loss, 0 },
-    { NULL, NULL, NULL, 0 },
-};
-
 const struct scenario scenarios_of_groups[] = {
+    { "rebuilt-after-the-loss", "standbys that rebuild their copies need no member to be promoted",
+      test_rebuilt_after_the_loss, .nodes = 3, .backup = STREAMING_STANDBYS },
     { "two-of-the-group-behind", "lagging standbys wait for the one that is up to date",
-      test_two_are_behind, 0 },
+      test_two_are_behind, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "two-of-the-group-far-behind",
       "standbys that lag far behind set their data aside, but still form a quorum",
-      test_two_are_far_behind, 0 },
+      test_two_are_far_behind, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "one-of-the-group-ahead", "a standby that is ahead of the new cluster reports no corruption",
-      test_one_is_ahead, 0 },
+      test_one_is_ahead, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "competing-promotions",
       "two standbys that are promoted without the archive still form one cluster",
-      test_competing_promotions, 0 },
+      test_competing_promotions, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "quorum-lost-after-the-bump", "a promotion completes if it is interrupted after its bump",
-      test_quorum_lost_after_the_bump, 0 },
-    { NULL, NULL, NULL, 0 },
+      test_quorum_lost_after_the_bump, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { 0 },
 };

@@ -210,15 +210,13 @@ static void random_states(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_health[] = {
-    { "health-of-three", "the assessment of three members is never false", random_states, 3 },
-    { "health-of-five", "the assessment of five members is never false", random_states, 5 },
-    { 0 },
-};
-
-const struct scenario scenarios_of_site_health[] = {
+    { "health-of-three", "the assessment of three members is never false", random_states,
+      .nodes = 3 },
+    { "health-of-five", "the assessment of five members is never false", random_states,
+      .nodes = 5 },
     { "health-of-two", "the assessment of two members and a witness is never false", random_states,
-      2 },
+      .nodes = 2, .has_witness = true },
     { "health-of-four", "the assessment of four members and a witness is never false",
-      random_states, 4 },
+      random_states, .nodes = 4, .has_witness = true },
     { 0 },
 };

@@ -83,8 +83,8 @@ static void test_background_delete(struct scenario_run *s)
 const struct scenario scenarios_of_incidents[] = {
     { "incident-failover",
       "a burst that spans an election is one incident, which every member keeps", test_failover,
-      3 },
+      .nodes = 3 },
     { "incident-background", "a background delete is an incident of one revision",
-      test_background_delete, 3 },
+      test_background_delete, .nodes = 3 },
     { 0 },
 };

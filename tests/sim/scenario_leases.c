@@ -303,16 +303,16 @@ static void test_overtaking_grants(struct scenario_run *s)
 
 const struct scenario scenarios_of_leases[] = {
     { "lease-slow-load", "leases are renewed, and do not age, while a leader loads them",
-      test_slow_load, 0 },
+      test_slow_load, .nodes = 3 },
     { "lease-slow-renewal", "a lease does not expire while its renewal waits", test_slow_renewal,
-      0 },
+      .nodes = 3 },
     { "lease-slow-apply", "leases are renewed while apply lags, unless they are revoked",
-      test_slow_apply, 0 },
+      test_slow_apply, .nodes = 3 },
     { "lease-background-expiry", "a large lease stays expired while its keys are deleted",
-      test_background_expiry, 0 },
+      test_background_expiry, .nodes = 3 },
     { "lease-cold-revoke", "reads of a cold store stay off the event loop during a revocation",
-      test_cold_revoke, 1 },
+      test_cold_revoke, .nodes = 1 },
     { "lease-overtaking-grants", "a lease granted during a background delete lasts for its TTL",
-      test_overtaking_grants, 0 },
+      test_overtaking_grants, .nodes = 3 },
     { 0 },
 };

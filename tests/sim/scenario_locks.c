@@ -176,9 +176,9 @@ static void test_read_only(struct scenario_run *s)
 
 const struct scenario scenarios_of_locks[] = {
     { "etcd-11457", "a client that is granted a lock holds it at the revision of the response",
-      test_11457, 0 },
-    { "copy", "leases do not expire while a migration is interrupted", test_copy, 0 },
-    { "cutover", "a migration cannot revoke a lease after its cutover", test_cutover, 0 },
-    { "read-only", "leases do not expire under the READONLY alarm", test_read_only, 0 },
+      test_11457, .nodes = 3 },
+    { "copy", "leases do not expire while a migration is interrupted", test_copy, .nodes = 3 },
+    { "cutover", "a migration cannot revoke a lease after its cutover", test_cutover, .nodes = 3 },
+    { "read-only", "leases do not expire under the READONLY alarm", test_read_only, .nodes = 3 },
     { 0 },
 };

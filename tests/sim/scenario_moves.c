@@ -150,12 +150,17 @@ static void test_mistyped_address(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_moves[] = {
-    { "new-address", "a member that returns at another URL regains its vote", test_new_address, 4 },
+    { "new-address", "a member that returns at another URL regains its vote", test_new_address,
+      .nodes = 4, .spares = 1 },
     { "original-returns", "its directory at the old URL is then refused", test_original_returns,
-      4 },
-    { "moved-urls-overlap", "even if it claims both URLs", test_urls_overlap, 4 },
-    { "copy-beside-original", "a running member is not moved", test_copy_beside_original, 4 },
-    { "stale-copy-moves", "nor is one whose copy lacks entries", test_stale_copy, 4 },
-    { "mistyped-address", "an unfinished move can be undone", test_mistyped_address, 4 },
+      .nodes = 4, .spares = 1 },
+    { "moved-urls-overlap", "even if it claims both URLs", test_urls_overlap, .nodes = 4,
+      .spares = 1 },
+    { "copy-beside-original", "a running member is not moved", test_copy_beside_original,
+      .nodes = 4, .spares = 1 },
+    { "stale-copy-moves", "nor is one whose copy lacks entries", test_stale_copy, .nodes = 4,
+      .spares = 1 },
+    { "mistyped-address", "an unfinished move can be undone", test_mistyped_address, .nodes = 4,
+      .spares = 1 },
     { 0 },
 };

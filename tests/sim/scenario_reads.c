@@ -188,10 +188,12 @@ static void test_queued_reads(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_reads[] = {
-    { "etcd-741", "a deposed leader serves no stale reads", test_741, 0 },
-    { "etcd-7331", "a new leader serves no stale reads before its first commit", test_7331, 0 },
-    { "etcd-20418", "a member that pauses during ReadIndex serves no stale reads", test_20418, 0 },
+    { "etcd-741", "a deposed leader serves no stale reads", test_741, .nodes = 3 },
+    { "etcd-7331", "a new leader serves no stale reads before its first commit", test_7331,
+      .nodes = 3 },
+    { "etcd-20418", "a member that pauses during ReadIndex serves no stale reads", test_20418,
+      .nodes = 3 },
     { "queued-reads", "a queued long read starts when any other job finishes", test_queued_reads,
-      0 },
+      .nodes = 3 },
     { 0 },
 };

@@ -447,30 +447,6 @@ static void test_stale_promotion(struct scenario_run *s)
     region_free(t.region);
 }
 
-const struct scenario scenarios_of_regions[] = {
-    { "stale-promotion", "a promotion is authorised again once the archive is replayed",
-      test_stale_promotion, 0 },
-    { "old-region-returns", "the old region follows the new cluster, reusing its data", test_return,
-      0 },
-    { "old-region-returns-crashing", "the old region returns while its members crash repeatedly",
-      test_return_with_crashes, 0 },
-    { "old-region-returns-idle", "the old region returns after being idle before its loss",
-      test_return_after_idling, 0 },
-    { "old-region-returns-full", "demotion backs off while the archive or the disk is full",
-      test_return_without_space, 0 },
-    { "old-region-writes", "the old cluster is fenced within seconds of a failover",
-      test_both_reach_the_archive, 0 },
-    { "fence-after-a-fork", "a new timeline does not hide a promotion from the old cluster",
-      test_fence_after_a_fork, 0 },
-    { "fenced-cluster-forks", "a fenced cluster saves its writes outside the chain",
-      test_fenced_cluster_forks, 0 },
-    { "fork-of-another-state", "no member continues from a state that differs at the fork point",
-      test_another_state, 0 },
-    { "promoted-without-archive", "a promotion waits for the archive unless that is overridden",
-      test_without_archive, 0 },
-    { NULL, NULL, NULL, 0 },
-};
-
 /* ---- standbys that stream from the members ---- */
 
 static bool all_follow_members(struct scenario_run *s)
@@ -682,19 +658,41 @@ static void test_unconfirmed(struct scenario_run *s)
     region_free(t.region);
 }
 
-const struct scenario scenarios_of_streaming[] = {
+const struct scenario scenarios_of_regions[] = {
+    { "stale-promotion", "a promotion is authorised again once the archive is replayed",
+      test_stale_promotion, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "old-region-returns", "the old region follows the new cluster, reusing its data", test_return,
+      .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "old-region-returns-crashing", "the old region returns while its members crash repeatedly",
+      test_return_with_crashes, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "old-region-returns-idle", "the old region returns after being idle before its loss",
+      test_return_after_idling, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "old-region-returns-full", "demotion backs off while the archive or the disk is full",
+      test_return_without_space, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "old-region-writes", "the old cluster is fenced within seconds of a failover",
+      test_both_reach_the_archive, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "fence-after-a-fork", "a new timeline does not hide a promotion from the old cluster",
+      test_fence_after_a_fork, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "fenced-cluster-forks", "a fenced cluster saves its writes outside the chain",
+      test_fenced_cluster_forks, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "fork-of-another-state", "no member continues from a state that differs at the fork point",
+      test_another_state, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "promoted-without-archive", "a promotion waits for the archive unless that is overridden",
+      test_without_archive, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "stream-without-archive",
       "standbys follow any member that has a leader while the archive is unreachable",
-      test_archive_is_down, 0 },
-    { "stream-is-cut", "standbys use the archive while no member responds", test_link_is_cut, 0 },
-    { "stream-backfill", "entries that only one standby has are backfilled", test_backfill, 0 },
+      test_archive_is_down, .nodes = 3, .backup = STREAMING_STANDBYS },
+    { "stream-is-cut", "standbys use the archive while no member responds", test_link_is_cut,
+      .nodes = 3, .backup = STREAMING_STANDBYS },
+    { "stream-backfill", "entries that only one standby has are backfilled", test_backfill,
+      .nodes = 3, .backup = STREAMING_STANDBYS },
     { "stream-promoted-ahead", "the archive gets every entry that a new cluster starts with",
-      test_promoted_while_ahead, 0 },
+      test_promoted_while_ahead, .nodes = 3, .backup = STREAMING_STANDBYS },
     { "stream-from-old-members", "members of a superseded cluster are not followed",
-      test_old_members_keep_running, 0 },
+      test_old_members_keep_running, .nodes = 3, .backup = STREAMING_STANDBYS },
     { "stream-of-another-history", "a standby does not mix the histories of two sources",
-      test_sources_differ, 0 },
+      test_sources_differ, .nodes = 3, .backup = STREAMING_STANDBYS },
     { "stream-needs-read-index", "a new standby serves clients only after a ReadIndex",
-      test_unconfirmed, 0 },
-    { NULL, NULL, NULL, 0 },
+      test_unconfirmed, .nodes = 3, .backup = STREAMING_STANDBYS },
+    { 0 },
 };

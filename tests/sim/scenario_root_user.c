@@ -110,10 +110,10 @@ static void test_late_password(struct scenario_run *s)
 
 const struct scenario scenarios_of_root_user[] = {
     { "closed-from-the-start", "a cluster with an initial root password is never open",
-      test_closed_from_the_start, 0 },
+      test_closed_from_the_start, .nodes = 3 },
     { "enabled-by-a-follower", "one member with an initial root password enables authentication",
-      test_enabled_by_a_follower, 0 },
+      test_enabled_by_a_follower, .nodes = 3 },
     { "late-password", "the initial password never replaces one that is in force",
-      test_late_password, 0 },
+      test_late_password, .nodes = 3 },
     { 0 },
 };

@@ -310,27 +310,27 @@ static void test_stuck_offer(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_round_trips[] = {
-    { "round-trip", "every request takes one round trip in 1+1+1", test_sites, 3 },
-    { "round-trip-5", "the same in 2+2+1, wherever the first leader is", test_sites, 5 },
-    { "round-trip-triangle", "each member pays only for its own distance", test_triangle, 3 },
-    { "offer-acknowledged", "reads and renewals see a follower's commit", test_early_commit, 3 },
-    { "offer-stuck", "an offer that cannot commit blocks no leader RPC", test_stuck_offer, 3 },
+    { "round-trip", "every request takes one round trip in 1+1+1", test_sites, .nodes = 3 },
+    { "round-trip-5", "the same in 2+2+1, wherever the first leader is", test_sites, .nodes = 5 },
+    { "round-trip-triangle", "each member pays only for its own distance", test_triangle,
+      .nodes = 3 },
+    { "offer-acknowledged", "reads and renewals see a follower's commit", test_early_commit,
+      .nodes = 3 },
+    { "offer-stuck", "an offer that cannot commit blocks no leader RPC", test_stuck_offer,
+      .nodes = 3 },
     { "offer-auth", "leader RPCs see the permissions that a follower committed", test_early_auth,
-      3 },
-    { "offer-unsynced", "an offer needs the disks of both members", test_unsynced, 3 },
-    { "offer-term", "offers lapse with the term, until its first commit", test_new_term, 3 },
-    { "offer-change", "a membership change is not offered", test_change, 3 },
-    { 0 },
-};
-
-const struct scenario scenarios_of_archived_round_trips[] = {
-    { "offer-drain", "a stopping leader archives a follower's commit", test_early_drain, 3 },
-    { 0 },
-};
-
-const struct scenario scenarios_of_site_round_trips[] = {
-    { "round-trip-2", "every request takes one round trip with two sites", test_sites, 2 },
-    { "round-trip-4", "the same with two members per site", test_sites, 4 },
-    { "offer-witness", "a term won with the witness has no offers", test_witness_term, 4 },
+      .nodes = 3 },
+    { "offer-unsynced", "an offer needs the disks of both members", test_unsynced, .nodes = 3 },
+    { "offer-term", "offers lapse with the term, until its first commit", test_new_term,
+      .nodes = 3 },
+    { "offer-change", "a membership change is not offered", test_change, .nodes = 3 },
+    { "offer-drain", "a stopping leader archives a follower's commit", test_early_drain, .nodes = 3,
+      .backup = ARCHIVE_ONLY },
+    { "round-trip-2", "every request takes one round trip with two sites", test_sites, .nodes = 2,
+      .has_witness = true },
+    { "round-trip-4", "the same with two members per site", test_sites, .nodes = 4,
+      .has_witness = true },
+    { "offer-witness", "a term won with the witness has no offers", test_witness_term, .nodes = 4,
+      .has_witness = true },
     { 0 },
 };

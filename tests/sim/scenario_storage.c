@@ -256,13 +256,14 @@ static void test_disarm(struct scenario_run *s)
 
 const struct scenario scenarios_of_storage[] = {
     { "range-compacted", "only a compaction past its revision ends a streamed range",
-      test_range_compacted, 0 },
-    { "range-changed", "a streamed range that changes is never completed", test_range_changed, 1 },
+      test_range_compacted, .nodes = 3 },
+    { "range-changed", "a streamed range that changes is never completed", test_range_changed,
+      .nodes = 1 },
     { "compressed-values", "compressed values survive a power failure and a snapshot",
-      test_compressed, 0 },
+      test_compressed, .nodes = 3 },
     { "auto-reclaim", "free pages are returned to the filesystem after a delay", test_auto_reclaim,
-      1 },
+      .nodes = 1 },
     { "defrag-disarm", "NOSPACE stays off if it is disarmed right after a defragmentation",
-      test_disarm, 1 },
+      test_disarm, .nodes = 1 },
     { 0 },
 };

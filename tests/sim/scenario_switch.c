@@ -397,23 +397,20 @@ static void test_hung_repository(struct scenario_run *s)
 
 const struct scenario scenarios_of_switchovers[] = {
     { "switch-races-its-abort", "either a switchover or its abort wins, and nothing is lost",
-      test_race, 0 },
+      test_race, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "switch-wins", "an abort without a record lifts no fence, and is refused", test_switch_wins,
-      0 },
+      .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "switch-checks-its-group", "the dry run needs a majority that is caught up and connected",
-      test_group_check, 0 },
+      test_group_check, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "unfence-supersedes", "a fenced cluster supersedes only the timeline that is named",
-      test_supersede, 0 },
+      test_supersede, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "promotion-awaits-the-lease", "the old cluster stops before the new one has a leader",
-      test_lease, 0 },
+      test_lease, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "promoted-while-repository-hangs", "--without-archive does not wait for a job that hangs",
-      test_hung_repository, 0 },
-    { NULL, NULL, NULL, 0 },
-};
-
-const struct scenario scenarios_of_aborts[] = {
-    { "abort-wins", "the old cluster's record ends a switchover", test_abort_wins, 0 },
+      test_hung_repository, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "abort-wins", "the old cluster's record ends a switchover", test_abort_wins, .nodes = 3,
+      .backup = STREAMING_STANDBYS },
     { "abort-reaches-a-cut-off-standby", "a standby without the repository learns of the abort",
-      test_abort_without_repository, 0 },
-    { NULL, NULL, NULL, 0 },
+      test_abort_without_repository, .nodes = 3, .backup = STREAMING_STANDBYS },
+    { 0 },
 };

@@ -248,14 +248,14 @@ static void test_new_cluster(struct scenario_run *s)
 
 const struct scenario scenarios_of_upgrades[] = {
     { "rolling-upgrade", "a new command needs the raised level, which the old release refuses",
-      test_rolling_upgrade, 0 },
+      test_rolling_upgrade, .nodes = 3 },
     { "upgrade-rollback", "the level stays while a member is down or runs the old release",
-      test_rollback, 0 },
+      test_rollback, .nodes = 3 },
     { "upgrade-compression", "the log has compressed values only from their level on",
-      test_compression, 0 },
+      test_compression, .nodes = 3 },
     { "upgrade-after-a-day", "the level rises automatically after a day", test_upgrade_after_a_day,
-      1 },
+      .nodes = 1 },
     { "new-cluster-level", "a new cluster starts at the highest level that all members support",
-      test_new_cluster, 0 },
+      test_new_cluster, .nodes = 3 },
     { 0 },
 };

@@ -125,10 +125,13 @@ static void test_17529(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_watches[] = {
-    { "etcd-15271", "a watch continues across a snapshot without duplicates", test_15271, 0 },
-    { "etcd-20221", "a watch from a future revision receives no older events", test_20221, 0 },
+    { "etcd-15271", "a watch continues across a snapshot without duplicates", test_15271,
+      .nodes = 3 },
+    { "etcd-20221", "a watch from a future revision receives no older events", test_20221,
+      .nodes = 3 },
     { "etcd-19179", "a watch from the compaction revision sees a delete at that revision",
-      test_19179, 0 },
-    { "etcd-17529", "a watch that reads history under load misses no events", test_17529, 0 },
+      test_19179, .nodes = 3 },
+    { "etcd-17529", "a watch that reads history under load misses no events", test_17529,
+      .nodes = 3 },
     { 0 },
 };
