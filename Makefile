@@ -1,11 +1,11 @@
-# Holdfast. `make help` lists the targets. Their rules are in tools/make, one file per subject.
+# Holdfast. `make help` lists the main targets. Their rules are in tools/make, one file per subject.
 
 .DEFAULT_GOAL := all
 .SECONDARY:
 .DELETE_ON_ERROR:
 
 PYTHON := /usr/bin/python3
-# Targets install their packages first, and what gets compiled depends on what is installed, so they
+# Targets check their packages first, and what gets compiled depends on what is installed, so they
 # build in a second invocation of make.
 BUILD = $(MAKE) $(if $(V),,-s) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell nproc))
 # Two of those invocations would overwrite each other's files, so the goals of `make -j8 all test` run
@@ -27,19 +27,30 @@ include tools/make/package.mk
 
 ##@ Building
 
-.PHONY: check-libraries all help clean
+.PHONY: check-libraries all deps help clean
 check-libraries:
 	@$(LIBRARIES) --check
 
 all: check-libraries ## the programs, their manual pages and the C library, in build/
 	+@$(BUILD) binaries library-bin $(if $(IS_CROSS),,manuals)
 
+deps: FOR := ci
+deps: ## install the Debian packages that CI needs, or those FOR=TARGET
+	@tools/make/deps install $(FOR)
+
+# Only deps, demo and test install packages. Other targets depend on this one, which says what is missing.
+have-%:
+	@tools/make/deps check $*
+
 clean: ## remove build/
 	rm -rf build
 
+MAIN_TARGETS := all demo cluster install deps check test soak lint unit e2e sim jepsen
 help:
-	@awk -F ':.* ## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } \
-		/^[a-z][a-z0-9_.-]*:.* ## / { printf "  make %-22s %s\n", $$1, $$2 }' \
+	@awk -F ':.* ## ' -v all='$(ALL)' '/^##@ / && all { printf "\n%s\n", substr($$0, 5) } \
+		/^[a-z][a-z0-9_.-]*:.* ## / && (all || index(" $(MAIN_TARGETS) ", " " $$1 " ")) { \
+			printf all ? "  make %-22s %s\n" : "  make %-8s %s\n", $$1, $$2 } \
+		END { if (!all) print "\n`make help ALL=1` lists the other targets too." }' \
 		$(filter-out %.d,$(MAKEFILE_LIST))
 
 -include $(shell find $(B)/obj -name '*.d' 2>/dev/null)

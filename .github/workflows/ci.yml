@@ -20,13 +20,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [lint, tidy, test, test-slow, test-clang, test-tsan, coverage-raft, test-package, test-portable]
+        target: [lint, perf-check, docs, test, test-slow,
+                 tidy, test-clang, test-tsan, coverage-raft, test-package, test-portable]
     container:
       image: debian:12
       # The tests use io_uring, FUSE, mounts and network namespaces, and leave orphans to be reaped.
       options: --privileged --init
     steps:
-      # Each target installs the other packages that it needs.
       - name: Install git and make
         run: |
           apt-get update -qq
@@ -37,4 +37,5 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: make ${{ matrix.target }}
+      - run: make deps FOR=${{ matrix.target }}
+      - run: make ${{ matrix.target }} WERROR=-Werror

@@ -27,6 +27,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - run: make deps FOR='release test-package'
       - name: Build
         run: |
           make release "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}"

@@ -25,6 +25,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - run: make deps FOR=release
       - run: make release
       - uses: actions/upload-artifact@v4
         with:

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """Prints how long operations and recoveries take at full size or load, and the impact on writers.
 
-    make full-size             T='NAME...' selects scenarios
+    make bench MODE=full-size             T='NAME...' selects scenarios
 """
 
 import contextlib

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """Prints how members that are limited to 1 GiB of memory cope with far more Kubernetes objects than that.
 
-    make large-data            GB=30 is their size before compression; requires root, for the cgroups
+    make bench MODE=large-data            GB=30 is their size before compression; requires root, for the cgroups
 """
 
 import os

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """Prints what an idle node costs and how long a start takes with a million keys on disk.
 
-    make measure                SECONDS=30 KEYS=1000000 by default
+    make bench MODE=idle                SECONDS=30 KEYS=1000000 by default
 """
 
 import sys

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """Prints the cost of many watches, leases and logins, and their effect on other clients.
 
-    make scalability           T='watches leases logins' by default
+    make bench MODE=scalability           T='watches leases logins' by default
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Short versions of `make jepsen` and `make jepsen-operator`."""
+"""Short versions of `make jepsen` and `make jepsen MODE=operator`."""
 
 import os
 

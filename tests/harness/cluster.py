@@ -72,6 +72,8 @@ class Node:
     program = HOLDFASTD
     scheme = "http"
     address = "127.0.0.1"
+    # The default limits grow with the memory, and tests must not depend on the machine.
+    sizing_flags = ["--sizing-memory-bytes", str(8 << 30)]
 
     def __init__(self, name, directory, client_port, peer_port, flags):
         self.name = name
@@ -112,11 +114,10 @@ class Node:
         return f"{self.address}:{self.client_port}"
 
     def command(self):
-        # The default limits grow with the memory, and tests must not depend on the machine.
         is_holdfast = os.path.basename(self.program).startswith("holdfastd")
         return [
             self.program,
-            *(["--sizing-memory-bytes", str(8 << 30)] if is_holdfast else []),
+            *(self.sizing_flags if is_holdfast else []),
             "--name", self.name,
             "--data-dir", self.data_dir,
             "--listen-client-urls", self.client_url,

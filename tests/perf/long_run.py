@@ -1,7 +1,6 @@
 """The long-running workloads: a large data set, restarts with it, and leader failover."""
 
 import math
-import signal
 import time
 
 import load
@@ -66,7 +65,7 @@ def time_restart(node):
 
 def restart_after_term(session, cluster):
     node = any_follower(cluster)
-    node.end(signal.SIGTERM)
+    node.stop()
     session.record(cluster.system.name, rows.RESTART_TERM, {"first_get_ms": time_restart(node)})
     cluster.leader()
 
@@ -80,7 +79,7 @@ def restart_after_kill(session, cluster):
          "--seconds", load.EXTRA_S])
     try:
         time.sleep(LOADED_S)
-        node.end(signal.SIGKILL)
+        node.kill()
     finally:
         load.stop(writes)
     session.record(cluster.system.name, rows.RESTART_KILL, {"first_get_ms": time_restart(node)})
@@ -111,13 +110,13 @@ def run_data(session, systems):
 def kill_leader(session, cluster):
     """Kills the leader while writing through all members, and restarts it afterwards."""
     writes = session.bench(cluster).start(
-        cluster.endpoints(), (), "put",
+        cluster.endpoints, (), "put",
         ["--rate", GAP_RATE, "--connections", 15, "--in-flight", 400, "--seconds", GAP_S,
          "--call-timeout", 5000])
     try:
         time.sleep(LOADED_S)
         leader = cluster.leader()
-        leader.end(signal.SIGKILL)
+        leader.kill()
         raw = load.finish(writes, GAP_S + load.EXTRA_S)
     except BaseException:
         if writes.poll() is None:

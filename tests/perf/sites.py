@@ -6,7 +6,6 @@ import ctypes
 import itertools
 import os
 import shutil
-import signal
 import subprocess
 import time
 
@@ -69,7 +68,7 @@ def measure_join(session, cluster, wire):
     leader = cluster.leader()
     node, status = next(seen for seen in cluster.statuses() if seen[0] is not leader)
     member = [cluster.ctl, "--endpoints", leader.endpoint, "member"]
-    node.end(signal.SIGKILL)
+    node.kill()
     shutil.rmtree(os.path.join(node.directory, node.name))
     wire.shape(0)
     run.load_keys(session, cluster, JOIN_KEYS, JOIN_VALUE_BYTES, in_flight=4)

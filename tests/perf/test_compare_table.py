@@ -1,4 +1,4 @@
-"""Tests the table of make bench-compare with canned results."""
+"""Tests the table of make bench MODE=compare with canned results."""
 
 import pytest
 

@@ -7,23 +7,20 @@ compile_commands.json: $(GEN_H) ## the compilation database, for clangd and clan
 	@tools/make/compile-commands $(CC) $(ALL_CPPFLAGS) $(LLHTTP_CPPFLAGS) -Itools/library \
 		$(filter-out $(GCC_WARN),$(ALL_CFLAGS)) $(CLANG_WARN) >$@
 
-tidy: ## run clang-tidy on the product, or on T='FILE DIRECTORY...'
-	@tools/make/deps build tidy
+tidy: have-tidy ## run clang-tidy on the product, or on T='FILE DIRECTORY...'
 	+@$(BUILD) compile_commands.json
 	@find $(or $(T),$(PRODUCT) tools/library) -name '*.c' | xargs -P $$(nproc) -n 8 \
 		clang-tidy --quiet --extra-arg=-fno-caret-diagnostics
 
-test-clang: deps ## build the product and the tests with clang, and run the fast unit tests
-	@tools/make/deps clang
+test-clang: have-test-clang ## build the product and the tests with clang, and run the fast unit tests
 	+@$(BUILD) CC=clang B=build/clang unit-bin crash-bin fuzz-bin sim-bin e2e-bin
-	@tests/run-unit build/clang '*/!(slow_*)'
+	@tests/run unit build/clang '*/!(slow_*)'
 
 # ---- musl ----
 
 MUSL_LIBRARIES := $(CURDIR)/build/musl/libraries
 
-test-musl: deps ## build with musl, as on Alpine, and run end-to-end tests
-	@tools/make/deps musl
+test-musl: have-test-musl ## build with musl, as on Alpine, and run end-to-end tests
 	@nice tests/package/musl-libraries $(MUSL_LIBRARIES)
 	+@PKG_CONFIG_PATH= PKG_CONFIG_LIBDIR=$(MUSL_LIBRARIES)/lib/pkgconfig $(BUILD) CC=musl-gcc B=build/musl \
 		LDFLAGS=-Wl,-rpath,$(MUSL_LIBRARIES)/lib binaries library-bin build/musl/tests/e2e/writers
@@ -46,7 +43,7 @@ $(B)/holdfastd $(B)/holdfastctl: $(call objects,tests/tsan/small_map.c)
 $(B)/holdfastd $(B)/holdfastctl: private ALL_LDFLAGS += -Wl,--wrap=mdb_env_set_mapsize
 endif
 
-test-tsan: deps ## look for data races with ThreadSanitizer, in unit and end-to-end tests
+test-tsan: have-test-tsan ## look for data races with ThreadSanitizer, in unit and end-to-end tests
 	+@$(BUILD) TSAN=1 \
 		$(addprefix build/tsan/,tests/unit/threaded tests/e2e/writers holdfastd holdfastctl)
 	@tests/run tsan
@@ -58,19 +55,18 @@ COVERAGE_RESET = find build/cov -name '*.gcda' -delete
 
 # A test failure, usually caused by the slow instrumented build, does not prevent the report.
 coverage: private B := build/cov
-coverage: deps ## coverage by directory: all tests, or T= as for unit or e2e; FILES=DIRECTORY MISSED=1
+coverage: have-e2e ## coverage by directory: all tests, or T= as for unit or e2e; FILES=DIRECTORY MISSED=1
 	+@$(COVERAGE_BUILD) binaries \
 		$(if $(T),$(if $(filter test_%,$(T)),e2e-bin,unit-bin),unit-bin sim-bin e2e-bin)
 	@$(COVERAGE_RESET)
-	-@export HOLDFAST_COVERAGE=1; \
-	case '$(T)' in \
+	-@case '$(T)' in \
 	'') tests/run coverage ;; \
 	test_*) $(PYTEST) 'tests/e2e/$(T)' ;; \
-	*) tests/run-unit build/cov '$(T)' ;; \
+	*) tests/run unit build/cov '$(T)' ;; \
 	esac
 	@tools/make/coverage $(if $(FILES),--files $(FILES),$(PRODUCT)) $(if $(MISSED),--missed)
 
-coverage-raft: deps ## check the coverage of raft/ by its own unit tests; MISSED=1 lists the gaps
+coverage-raft: have-coverage-raft ## check the coverage of raft/ by its own unit tests; MISSED=1 lists the gaps
 	+@$(COVERAGE_BUILD) build/cov/tests/unit/raft
 	@$(COVERAGE_RESET)
 	@build/cov/tests/unit/raft --quiet

@@ -53,7 +53,7 @@ CLANG_WARN := -Wno-missing-field-initializers -Wno-enum-float-conversion
 WARN := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wswitch-enum -Wstrict-prototypes \
         -Wmissing-prototypes -Wvla $(if $(IS_CLANG),$(CLANG_WARN),$(GCC_WARN))
 # Warnings are errors in development, but a newer compiler must not break a user's build.
-USER_GOALS := all install clean build-deps demo cluster certs forum
+USER_GOALS := all install clean deps demo test cluster certs forum
 export WERROR ?= $(if $(filter-out $(USER_GOALS),$(MAKECMDGOALS)),-Werror)
 
 LIBRARIES = CC='$(CC)' PKG_CONFIG='$(PKG_CONFIG)' tools/make/libraries

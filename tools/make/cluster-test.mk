@@ -2,7 +2,7 @@
 
 .PHONY: e2e-tools crash-loop disaster netns small test-upgrade test-kubernetes test-browser
 
-e2e-tools: deps
+e2e-tools: have-e2e
 	+@$(BUILD) e2e-bin
 
 crash-loop: ROUNDS := 100
@@ -25,20 +25,18 @@ small: e2e-tools ## end-to-end tests on one core with little memory and disk: T=
 test-upgrade: e2e-tools ## rolling upgrade, rollback and upgrade again, under load
 	@$(PYTEST) tests/e2e/test_upgrade.py
 
-test-kubernetes: image ## the Helm chart and kubeadm, on real Kubernetes nodes; needs root: T=FILE
-	@tools/make/deps build test kubernetes
+test-kubernetes: have-test-kubernetes image ## the Helm chart and kubeadm, on real Kubernetes nodes; needs root: T=FILE
 	+@$(BUILD) binaries
 	@PYTHONPATH=tests python3 -B -c 'from harness import s3; s3.build()'
 	@HOLDFAST_BUILD=$(B) tests/kubernetes/run tests/kubernetes/$(T)
 
-test-browser: ## the console and the example forum in headless Chromium: T=FILE
-	@tools/make/deps build test browser
+test-browser: have-test-browser ## the console and the example forum in headless Chromium: T=FILE
 	+@$(BUILD) binaries
 	@$(PYTEST) tests/browser/$(T)
 
 # ---- jepsen/README.md ----
 
-.PHONY: jepsen-bin jepsen jepsen-endurance jepsen-etcd jepsen-upgrade jepsen-operator jepsen-mutants
+.PHONY: jepsen jepsen-bin $(addprefix jepsen-,trials endurance etcd upgrade operator mutants)
 
 JEPSEN_GO := $(addprefix $(B)/jepsen/,porcupine load-go)
 $(JEPSEN_GO): $(B)/jepsen/%: $(wildcard jepsen/porcupine/* jepsen/load-go/*)
@@ -53,25 +51,33 @@ jepsen-bin: e2e-tools
 JEPSEN_RUN = HOLDFAST_BUILD=$(B) jepsen/run --seed $(or $(SEED),1) --faults '$(FAULTS)' \
 	--workloads '$(WORKLOADS)' --minutes $(if $(HOURS),$$((60 * $(HOURS))),10) $(if $(WAN),--wan)
 
-jepsen: jepsen-bin ## inject faults and check histories for 10 minutes: HOURS= FAULTS= WORKLOADS= WAN=1
+# FAULTS= and WORKLOADS= select among those of a trial.
+jepsen: jepsen-$(or $(MODE),trials) ## faults on real clusters: HOURS= WAN=1 MODE=endurance, etcd, upgrade, operator, mutants
+
+jepsen-trials: jepsen-bin
 	@$(JEPSEN_RUN)
 
+# One cluster for HOURS=2, whose memory, descriptors and disk use must stay flat.
 # This seed enables TLS, authentication, the archive, standbys and the Go client.
 jepsen-endurance: SEED  := 3
 jepsen-endurance: HOURS := 2
-jepsen-endurance: jepsen-bin ## one cluster for HOURS=2, whose memory, descriptors and disk use must stay flat
+jepsen-endurance: jepsen-bin
 	@$(JEPSEN_RUN) --endurance --nodes 3 --pace-ms 30
 
-jepsen-etcd: jepsen-bin peers ## the same with etcd, as a control
+# The trials with etcd, as a control.
+jepsen-etcd: jepsen-bin peers
 	@$(JEPSEN_RUN) --etcd build/peers/etcd
 
-jepsen-upgrade: jepsen-bin ## the same with members of two versions
+# The trials with members of two versions.
+jepsen-upgrade: jepsen-bin
 	@$(JEPSEN_RUN) --next $(B)/next/holdfastd
 
-jepsen-operator: e2e-tools ## a random operator on three sites; a minute per run: RUNS= SEED=
+# A random operator on three sites; a minute per run: RUNS= SEED=.
+jepsen-operator: e2e-tools
 	@HOLDFAST_BUILD=$(B) jepsen/operate --seed $(or $(SEED),1) --runs $(or $(RUNS),6)
 
-jepsen-mutants: deps ## check that these tests catch deliberate defects; half an hour
+# Check that these tests catch deliberate defects; half an hour.
+jepsen-mutants: have-e2e
 	@tests/mutants/run --jepsen
 
 ##@ Conformance (docs/internals/testing.md); most of it needs Go 1.26
@@ -80,15 +86,14 @@ SUITES := common cli clients gateway metrics operation compatibility fuzz patron
 	apiserver recipes programs deployers age s3 tls h2spec
 .PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
-peers: deps ## build etcd 3.7 and etcdctl into build/peers
+peers: ## build etcd 3.7 and etcdctl into build/peers
 	@tests/interop/build build/peers
 
 compatibility: all ## regenerate the pages that list flags, methods, metrics and commands
 	@tests/interop/compatibility/table --build $(B)
 	@tests/interop/compatibility/flags --build $(B)
 
-conformance: deps all ## test with other projects' suites and clients: all, or SUITE=common
-	@tools/make/deps conformance
+conformance: have-conformance all ## test with other projects' suites and clients: all, or SUITE=common
 	+@$(MAKE) --no-print-directory -j1 $(addprefix conformance-,$(or $(SUITE),$(SUITES)))
 
 conformance-common:
@@ -132,7 +137,7 @@ $(B)/tests/interop/age/open: $(call objects,tests/interop/age) $(LIB)
 conformance-age: $(B)/tests/interop/age/open
 	@tests/interop/age/run $<
 
-conformance-s3: $(B)/tests/unit/server
+conformance-s3: $(B)/tests/unit/server-backup
 	@tests/interop/s3/run $<
 
 $(addprefix conformance-,patroni vitess kubernetes apiserver programs tls h2spec): conformance-%:

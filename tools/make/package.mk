@@ -1,6 +1,6 @@
 ##@ Installing and releasing (docs/install.md)
 
-.PHONY: manuals install docs static-deps train image packages committed release test-package test-amd64 test-arm64 \
+.PHONY: manuals install docs train image packages committed release test-package test-amd64 test-arm64 \
 	test-systemd test-portable
 
 # Manual pages and shell completions are generated from the programs' own help. A cross build takes
@@ -28,8 +28,7 @@ install: binaries library-bin manuals ## install programs, library, manuals and 
 	@deploy/install '$(B)' '$(PREFIX)' '$(SYSCONFDIR)' '$(DESTDIR)'
 	@deploy/install-library '$(B)' '$(PREFIX)' '$(LIBDIR)' '$(DESTDIR)'
 
-docs: build-deps ## build the documentation site, build/site/html/index.html
-	@tools/make/deps docs
+docs: have-docs ## build the documentation site, build/site/html/index.html
 	+@$(BUILD) binaries
 	@$(DATED) tools/make/site $(B)
 
@@ -45,13 +44,10 @@ SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || stat -c %Y M
 DATED = SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH)
 PACK  = $(DATED) tools/release/pack --version $(VERSION)
 
-build/%/sysroot/components.json: tools/release/sysroot | static-deps
-	@$(if $(filter $(HOST_ARCH),$*),,tools/make/deps cross)
+build/%/sysroot/components.json: tools/release/sysroot | have-image
+	@$(if $(filter $(HOST_ARCH),$*),,tools/make/deps check cross)
 	@rm -rf build/$*
 	@tools/release/sysroot $* $(@D)
-
-static-deps:
-	@tools/make/deps static
 
 # $(call build_static,ARCH,DIRECTORY) builds regardless of the user's compiler and flags.
 build_static = $(BUILD) STATIC=1 B=$(2) NATIVE=build/$(HOST_ARCH) CC=build/$(1)/sysroot/cc \
@@ -76,8 +72,7 @@ static-$(filter-out $(HOST_ARCH),amd64 arm64): static-$(HOST_ARCH)
 image: static-$(HOST_ARCH) ## build the container image for this machine, as an OCI layout in build/image
 	@$(PACK) layout $(HOST_ARCH) build/image
 
-packages: $(ARCHES:%=static-%) ## tarballs, deb and rpm packages and images, in build/packages: ARCHES=
-	@tools/make/deps packages
+packages: have-packages $(ARCHES:%=static-%) ## tarballs, deb and rpm packages and images, in build/packages: ARCHES=
 	@$(PACK) packages $(ARCHES) build/packages
 
 committed:
@@ -89,23 +84,19 @@ release: committed docs packages ## those, the sources, the chart, the manual an
 
 # ---- their tests, which need root ----
 
-test-package: deps packages ## install and run every artifact, and build them again to compare
-	@tools/make/deps package-test
+test-package: have-test-package packages ## install and run every artifact, and build them again to compare
 	@tests/package/emulate env $(PYTEST) tests/package/test_artifacts.py tests/package/test_package.py
 
 test-amd64: ## unit and end-to-end tests of a release's programs: all, or MARK=smoke
 test-arm64: ## the same for arm64; the architecture that is not this machine's is emulated
-test-amd64 test-arm64: test-%: deps static-%
-	@tools/make/deps package-test
+test-amd64 test-arm64: test-%: have-test-portable static-%
 	+@$(BUILD_STATIC) unit-bin e2e-bin
-	@tests/package/emulate tests/run-unit build/$*
-	@tests/package/emulate tests/run-e2e build/$* $(MARK)
+	@tests/package/emulate tests/run unit build/$*
+	@tests/package/emulate tests/run e2e build/$* $(MARK)
 
-test-systemd: deps ## follow docs/install.md on three booted Debian systems
-	@tools/make/deps systemd
+test-systemd: have-test-systemd ## follow docs/install.md on three booted Debian systems
 	+@$(MAKE) -s packages ARCHES=$(HOST_ARCH)
 	@$(PYTEST) tests/package/test_systemd.py
 
-test-portable: deps ## build, install and run from source in clean roots of Debian 12 and 13
-	@tools/make/deps package-test
+test-portable: have-test-portable ## build, install and run from source in clean roots of Debian 12 and 13
 	@$(PYTEST) tests/package/test_portable.py

@@ -2,25 +2,45 @@
 
 PYTEST = HOLDFAST_BUILD=$(B) $(PYTHON) -m pytest -q -p no:cacheprovider -c tests/e2e/pytest.ini
 
-.PHONY: deps check test test-slow lint format
+SOAKS := seeds scenarios sanitized conformance mutants
+.PHONY: check test test-slow soak $(SOAKS:%=soak-%) lint format
 
-deps: ## install the compiler, the libraries and the test tools
-	@tools/make/deps build test
-
-check: deps ## quick tests for the edit-and-test loop: at most 3 minutes
+check: have-test ## quick tests, for use while editing
 	+@$(BUILD) unit-bin sim-bin e2e-bin
 	@tests/run check
 
-test: deps ## every layer, with sanitizers: at most 10 minutes from a clean clone
+test: ## a sample of every layer of tests, with sanitizers
+	@tools/make/deps install test
 	+@$(BUILD) SAN=1 unit-bin crash-bin fuzz-bin sim-bin e2e-bin
 	@tests/run test
 
-test-slow: deps ## the remaining tests that CI runs; SCENARIO_SEEDS=1-20
-	+@$(BUILD) unit-bin crash-bin sim-bin e2e-bin
-	+@$(BUILD) SAN=1 unit-bin sim-bin e2e-bin
+test-slow: have-test-slow ## the other tests that .ci/run runs for each change
+	+@$(BUILD) crash-bin sim-bin e2e-bin
+	+@$(BUILD) SAN=1 unit-bin sim-bin
 	@tests/run slow
 
-lint: deps ## check structure, terminology, banned calls and formatting
+soak: ## the nightly tests: all, or PART=seeds (MINUTES=30), scenarios, sanitized, conformance, mutants
+	+@$(MAKE) --no-print-directory --keep-going $(if $(filter -j%,$(MAKEFLAGS)),-j1) \
+		$(addprefix soak-,$(or $(PART),$(SOAKS)))
+
+soak-seeds: MINUTES := 30
+soak-seeds: have-build
+	+@$(BUILD) sim-bin
+	@tests/run seeds $(MINUTES)
+
+soak-scenarios: have-build
+	+@$(BUILD) sim-bin
+	@tests/run scenarios
+
+# With etcd 3.7, the tests of swapping and migration run against that version too.
+soak-sanitized: have-e2e peers
+	+@$(BUILD) SAN=1 sim-bin e2e-bin
+	@tests/run sanitized
+
+soak-conformance: conformance
+soak-mutants: mutants
+
+lint: have-lint ## check layers, banned calls, links and formatting
 	@tools/make/lint
 
 format: ## run clang-format on all sources
@@ -47,21 +67,25 @@ NEXT_O    := $(call support,next_release)
 
 # One program per directory. Criterion starts it again for each test, and under the sanitizers that
 # takes time in proportion to its size.
-UNIT := $(patsubst %,$(B)/%,$(wildcard tests/unit/*))
-$(foreach directory,$(wildcard tests/unit/*),$(eval $(B)/$(directory): $(call objects,$(directory))))
+UNIT_DIRECTORIES := $(filter-out tests/unit/server,$(wildcard tests/unit/* tests/unit/server/*))
+unit_program = $(subst /server/,/server-,$(1:%=$(B)/%))
+UNIT := $(call unit_program,$(UNIT_DIRECTORIES))
+$(foreach directory,$(UNIT_DIRECTORIES),$(eval $(call unit_program,$(directory)): $(call objects,$(directory))))
 
 # Criterion's assertions expand to a lot of code, which is not worth optimising or checking with UBSan.
-$(B)/obj/tests/unit/%.o: private ALL_CFLAGS += -O0 -U_FORTIFY_SOURCE -fno-sanitize=undefined
+# It also compiles faster if ASan's checks are calls.
+$(B)/obj/tests/unit/%.o: private ALL_CFLAGS += -O0 -U_FORTIFY_SOURCE -fno-sanitize=undefined \
+	$(if $(IS_CLANG),,--param=asan-instrumentation-with-call-threshold=0)
 
 $(B)/tests/unit/tools: $(call without_main,$(CTL_O) $(BENCH_O) $(CHECK_O))
 $(B)/tests/unit/sim: $(call without_main,$(SIM_O))
 $(B)/tests/unit/sim: private ALL_LDFLAGS += $(SIM_WRAP)
-$(B)/tests/unit/server $(B)/tests/unit/sim: private ALL_LDFLAGS += $(NEXT_WRAP)
-$(B)/tests/unit/server $(B)/tests/unit/sim: $(NEXT_O)
-# Relocation would otherwise dominate the start of each test.
-$(UNIT): private ALL_LDFLAGS += -no-pie
+$(B)/tests/unit/server-machine $(B)/tests/unit/sim: private ALL_LDFLAGS += $(NEXT_WRAP)
+$(B)/tests/unit/server-machine $(B)/tests/unit/sim: $(NEXT_O)
+# Relocation and unused libraries would otherwise dominate the start of each test.
+$(UNIT): private ALL_LDFLAGS += -no-pie -Wl,--as-needed
 $(UNIT): private ALL_LDLIBS := $(LIB) $(ALL_LDLIBS) -lcriterion
-$(UNIT): $(B)/tests/libsupport.a $(CLIENT_O) $(LIB)
+$(UNIT): $(call support,criterion_start) $(B)/tests/libsupport.a $(CLIENT_O) $(LIB)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/libsupport.a $(ALL_LDLIBS)
 
@@ -128,6 +152,7 @@ $(B)/jepsen/%.so: jepsen/%.c
 
 .PHONY: unit-bin sim-bin crash-bin fuzz-bin e2e-bin
 unit-bin: $(UNIT)
+	@echo $^ >$(B)/tests/unit/programs
 sim-bin: $(B)/holdfast-sim
 crash-bin: $(B)/tests/crash/crash_images
 fuzz-bin: $(B)/tests/fuzz/fuzz
@@ -136,13 +161,13 @@ e2e-bin: binaries library-bin $(NEXT) $(B)/tests/e2e/writers $(B)/tests/faultfs/
 
 ##@ One layer, one suite or one test
 
-.PHONY: unit e2e sim scenario soak crash-images mutants
+.PHONY: unit e2e sim scenario crash-images mutants
 
-unit: deps ## unit tests: all, or T='journal/*' (SUITE/TEST, with wildcards)
+unit: have-unit ## unit tests: all, or T='journal/*' (SUITE/TEST, with wildcards)
 	+@$(BUILD) unit-bin
-	@tests/run-unit $(B) '$(T)'
+	@tests/run unit $(B) '$(T)'
 
-e2e: deps ## end-to-end tests: all, or T=test_watch.py, or T=test_watch.py::TEST
+e2e: have-e2e ## end-to-end tests: all, or T=test_watch.py, or T=test_watch.py::TEST
 	+@$(BUILD) e2e-bin
 	@$(PYTEST) tests/e2e/$(T)
 
@@ -165,32 +190,27 @@ scenario: ## simulator scenarios: all, or T=NAME; T=list lists them
 	+@$(BUILD) sim-bin
 	@$(B)/holdfast-sim --scenario $(T)
 
-soak: MINUTES := 30
-soak: SECONDS := 30
-soak: ## simulate new seeds on all cores for MINUTES=30; see build/soak-report.txt
-	+@$(BUILD) sim-bin
-	@$(B)/holdfast-sim --minutes $(MINUTES) --mix --jobs $$(nproc) --seconds $(SECONDS) \
-		--report build/soak-report.txt
-
 crash-images: SEEDS := 20
 crash-images: CUTS  := 2
-crash-images: deps ## recover from simulated power failures: SEEDS=20 CUTS=2 T='long values'
+crash-images: have-unit ## recover from simulated power failures: SEEDS=20 CUTS=2 T='long values'
 	+@$(BUILD) crash-bin
 	@$(B)/tests/crash/crash_images $(SEEDS) $(CUTS) $(if $(T),'$(T)')
 
-mutants: deps ## check that the tests catch deliberate defects: all, or T=NAME
+mutants: have-e2e ## check that the tests catch deliberate defects: all, or T=NAME
 	@tests/mutants/run $(T)
 
 ##@ Fuzzing; libFuzzer needs the packages clang and llvm
 
-.PHONY: fuzz libfuzzer-bin fuzz-campaign fuzz-coverage fuzz-keep fuzz-corpus
+.PHONY: fuzz libfuzzer-bin $(addprefix fuzz-,one campaign coverage keep corpus)
+
+fuzz: fuzz-$(or $(MODE),one) ## fuzz TARGET=member for MINUTES=10; or MODE=campaign, coverage, keep, corpus
 
 libfuzzer-bin:
 	+@$(BUILD) LIBFUZZER=1 build/fuzz/libfuzzer
 
-fuzz: TARGET  := member
-fuzz: MINUTES := 10
-fuzz: deps ## fuzz TARGET=member for MINUTES=10
+fuzz-one: TARGET  := member
+fuzz-one: MINUTES := 10
+fuzz-one: have-unit
 	+@if command -v clang >/dev/null; then \
 	    $(BUILD) libfuzzer-bin && tests/fuzz/run fuzz $(TARGET) $(MINUTES); \
 	else \
@@ -199,18 +219,22 @@ fuzz: deps ## fuzz TARGET=member for MINUTES=10
 	    build/san/tests/fuzz/fuzz tests/fuzz/corpus $(TARGET) $(MINUTES) $$(date +%s); \
 	fi
 
+# Fuzz all targets for five CPU hours; resumable; SCALE=1 JOBS=1.
 fuzz-campaign: SCALE := 1
 fuzz-campaign: JOBS  := 1
-fuzz-campaign: libfuzzer-bin ## fuzz all targets for five CPU hours; resumable; SCALE=1 JOBS=1
+fuzz-campaign: libfuzzer-bin
 	@tests/fuzz/run campaign --scale $(SCALE) --jobs $(JOBS) $(if $(MINUTES),--minutes $(MINUTES)) \
 		$(TARGETS)
 
-fuzz-coverage: libfuzzer-bin ## print the coverage of each decoder: all, or TARGETS=
+# Print the coverage of each decoder: all, or TARGETS=.
+fuzz-coverage: libfuzzer-bin
 	@tests/fuzz/run coverage $(TARGETS)
 
-fuzz-keep: libfuzzer-bin ## copy the best inputs into tests/fuzz/corpus
+# Copy the best inputs into tests/fuzz/corpus.
+fuzz-keep: libfuzzer-bin
 	@tests/fuzz/run keep $(TARGETS)
 
-fuzz-corpus: ## regenerate the seed inputs after a format has changed
+# Regenerate the seed inputs after a format has changed.
+fuzz-corpus:
 	+@$(BUILD) SAN=1 fuzz-bin
 	@build/san/tests/fuzz/fuzz tests/fuzz/corpus --make
