@@ -50,6 +50,7 @@ int main(int argc, char **argv)
     struct fuse_args args = FUSE_ARGS_INIT(1, fuse_argv);
     struct fuse *fuse =
         fuse_new(&args, &passthrough_operations, sizeof passthrough_operations, NULL);
+    fuse_opt_free_args(&args);
     if (!fuse)
         return 1;
     passthrough_setup(fuse, backing, !is_only_fsync);
