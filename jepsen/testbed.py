@@ -88,13 +88,13 @@ class Network:
             if ctypes.CDLL(None, use_errno=True).setns(space.fileno(), CLONE_NEWNET) != 0:
                 raise OSError(ctypes.get_errno(), "setns")
 
-    def links(self, pairs, loss=0.0, delay_ms=0, jitter_ms=0, kbit=0):
+    def links(self, pairs, loss=0.0, delay_ms=0, jitter_ms=0, kbit=0, entries_ms=0):
         """Configures the links, given as (from, to) pairs. The change is in effect on return."""
         pairs = [p for p in pairs if p[0] != p[1]]
         for a, b in pairs:
             total_ms = delay_ms + self.distances_ms.get((a, b), 0)
             self.process.stdin.write(
-                f"link {a} {b} {int(loss * 1000000)} {total_ms} {jitter_ms} {kbit}\n")
+                f"link {a} {b} {int(loss * 1000000)} {total_ms} {jitter_ms} {kbit} {entries_ms}\n")
         self.process.stdin.flush()
         for _ in pairs:
             assert self.process.stdout.readline() == "ok\n", "wire has exited"

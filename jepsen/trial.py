@@ -117,6 +117,8 @@ class Trial:
         """Injects faults until end_s has passed and all required faults have run."""
         if self.testbed.witness:  # with no other fault, so that the witness is certain to be needed and able to vote
             self.faults_run([self.rng.choice(OUTAGES)])
+        if self.options.wan and "delay-entries" in self.config.faults:  # alone, since other faults suspend offers
+            self.faults_run(["delay-entries"])
         left = len(self.required)
         for names in self.plan():
             self.faults_run(names)

@@ -7,10 +7,11 @@
  * throttle packets, on any kernel with TUN. wire first prints one line with the paths of the
  * namespaces. It then reads commands from standard input and acknowledges each with "ok":
  *
- *   link FROM TO LOSS DELAY_MS JITTER_MS KBIT
+ *   link FROM TO LOSS DELAY_MS JITTER_MS KBIT [ENTRIES_MS]
  *
  * LOSS is in packets per million; 1000000 cuts the link. KBIT 0 means unlimited bandwidth. A link
- * never reorders packets. The network disappears when the process exits. */
+ * never reorders packets, except that ENTRIES_MS further delays the peer connection that carries
+ * entries, so that heartbeats overtake them. The network disappears when the process exits. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -19,6 +20,7 @@
 #include <linux/virtio_net.h>
 #include <net/if.h>
 #include <netinet/ip.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <sched.h>
 #include <stdbool.h>
@@ -42,15 +44,17 @@ enum {
     PACKETS_MAX = 1 << 16,
     LOSS_ALL = 1000000,
     PRIORITY = -10,
+    PEER_PORT = 2380,
 };
 
 struct link {
     uint64_t loss; /* of LOSS_ALL */
-    uint64_t delay_us, jitter_us;
+    uint64_t delay_us, jitter_us, entries_us;
     uint64_t kbit;
     uint64_t free_us; /* when the last queued packet has been transmitted */
     uint64_t last_us; /* when it arrives */
     size_t queued_bytes;
+    uint16_t urgent_port; /* the source port of the newest peer connection */
 };
 
 struct packet {
@@ -179,11 +183,26 @@ static uint64_t later(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-static void carry(struct link *link, uint32_t to, const uint8_t *bytes, size_t size)
+/* Returns a TCP segment's additional delay. TLS hides what a peer connection carries, but a member
+ * always dials its urgent connection after the one for entries (rpc/peer/link.c). */
+static uint64_t segment_delay_us(struct link *link, const uint8_t *segment)
+{
+    struct tcphdr tcp;
+    memcpy(&tcp, segment, sizeof tcp);
+    if (ntohs(tcp.dest) != PEER_PORT)
+        return 0;
+    if (tcp.syn)
+        link->urgent_port = tcp.source;
+    return tcp.source == link->urgent_port ? 0 : link->entries_us;
+}
+
+static void carry(struct link *link, uint32_t to, const uint8_t *bytes, size_t size,
+                  uint64_t extra_us)
 {
     if (link->loss > 0 && prng_below(&rng, LOSS_ALL) < link->loss)
         return;
-    if (link->delay_us == 0 && link->jitter_us == 0 && link->kbit == 0 && link->queued_bytes == 0) {
+    if (link->delay_us + extra_us == 0 && link->jitter_us == 0 && link->kbit == 0 &&
+        link->queued_bytes == 0) {
         deliver(to, bytes, size);
         return;
     }
@@ -197,9 +216,11 @@ static void carry(struct link *link, uint32_t to, const uint8_t *bytes, size_t s
         later(now_us(), link->free_us) + (link->kbit > 0 ? size * 8 * 1000 / link->kbit : 0);
     link->last_us = later(link->last_us,
                           link->free_us + link->delay_us + prng_below(&rng, link->jitter_us + 1));
-    *p = (struct packet){
-        .due_us = link->last_us, .number = packet_number++, .link = link, .to = to, .size = size
-    };
+    *p = (struct packet){ .due_us = link->last_us + extra_us,
+                          .number = packet_number++,
+                          .link = link,
+                          .to = to,
+                          .size = size };
     memcpy(p->bytes, bytes, size);
     link->queued_bytes += size;
     heap_push(p);
@@ -218,8 +239,12 @@ static void host_read(uint32_t from)
             continue;
         memcpy(&ip, bytes + head, sizeof ip);
         uint32_t to = ntohl(ip.daddr) - 0x0a000000;
-        if (ip.version == 4 && to >= 1 && to <= host_count)
-            carry(&links[from][to], to, bytes, (size_t)got);
+        if (ip.version != 4 || to < 1 || to > host_count)
+            continue;
+        struct link *link = &links[from][to];
+        size_t payload = head + 4 * (size_t)ip.ihl;
+        bool is_tcp = ip.protocol == IPPROTO_TCP && (size_t)got >= payload + sizeof(struct tcphdr);
+        carry(link, to, bytes, (size_t)got, is_tcp ? segment_delay_us(link, bytes + payload) : 0);
     }
 }
 
@@ -229,8 +254,10 @@ static void command(const char *line)
 {
     uint32_t from, to;
     struct link set = { 0 };
-    if (sscanf(line, "link %" SCNu32 " %" SCNu32 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64,
-               &from, &to, &set.loss, &set.delay_us, &set.jitter_us, &set.kbit) != 6 ||
+    if (sscanf(
+            line,
+            "link %" SCNu32 " %" SCNu32 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64 " %" SCNu64,
+            &from, &to, &set.loss, &set.delay_us, &set.jitter_us, &set.kbit, &set.entries_us) < 6 ||
         from < 1 || from > host_count || to < 1 || to > host_count) {
         fprintf(stderr, "wire: unknown command: %s\n", line);
         exit(2);
@@ -239,6 +266,7 @@ static void command(const char *line)
     link->loss = set.loss;
     link->delay_us = set.delay_us * 1000;
     link->jitter_us = set.jitter_us * 1000;
+    link->entries_us = set.entries_us * 1000;
     link->kbit = set.kbit;
     puts("ok");
 }

@@ -4,6 +4,7 @@ from testbed import hold_for
 from nemesis import fault, hosts, names, some
 
 HANDOVER_S = 3  # for which a leader must be worse than another voter before it hands over
+ENTRIES_DELAY_MS = 300  # time for an offer and then a whole read, at the longest round trip of --wan
 
 # ---- partitions between members; clients can still reach all of them ----
 
@@ -116,6 +117,17 @@ def delay_leader(testbed, rng):
     testbed.network.between(hosts(one), hosts(testbed.nodes), delay_ms=100)
     hold_for(HANDOVER_S)
     yield names(one)
+    testbed.network.heal()
+
+
+@fault(holdfast_only=True)
+def delay_entries(testbed, rng):
+    """Delays the entries and acknowledgements that some followers send, but not their heartbeats. The other members
+    are one short of a quorum, so these followers commit on an offer long before the leader does (raft/offer.c)."""
+    leader = testbed.leaders()[:1]
+    nodes = some(rng, [n for n in testbed.nodes if n not in leader], (len(testbed.nodes) + 1) // 2)
+    testbed.network.links([(a, b) for a in hosts(nodes) for b in hosts(testbed.nodes)], entries_ms=ENTRIES_DELAY_MS)
+    yield names(nodes)
     testbed.network.heal()
 
 
