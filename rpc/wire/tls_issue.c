@@ -13,6 +13,7 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
+#include "base/file_system.h"
 
 struct pair {
     X509 *cert;
@@ -113,16 +114,22 @@ static FILE *create(const char *path, mode_t mode)
     return out;
 }
 
+static bool close_durably(FILE *out, const char *path)
+{
+    bool is_synced = fflush(out) == 0 && fsync(fileno(out)) == 0;
+    return fclose(out) == 0 && is_synced && file_system_sync_parent(path);
+}
+
 static bool write_both(const struct tls_issue *request, const struct pair *p)
 {
     FILE *key_out = create(request->key_file, 0600);
     bool is_ok = key_out && PEM_write_PrivateKey(key_out, p->key, NULL, NULL, 0, NULL, NULL) == 1;
     if (key_out)
-        is_ok &= fclose(key_out) == 0;
+        is_ok &= close_durably(key_out, request->key_file);
     FILE *cert_out = create(request->cert_file, 0644);
     is_ok &= cert_out && PEM_write_X509(cert_out, p->cert) == 1;
     if (cert_out)
-        is_ok &= fclose(cert_out) == 0;
+        is_ok &= close_durably(cert_out, request->cert_file);
     return is_ok;
 }
 
