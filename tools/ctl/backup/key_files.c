@@ -176,7 +176,7 @@ bool key_files_create(const struct backup_keys *keys, const char *path, struct c
     int fd = file_create(path, ret_error);
     if (fd < 0)
         return false;
-    if (file_write(keys, fd))
+    if (file_write(keys, fd) && file_system_sync_parent(path))
         return true;
     write_failed(path, ret_error);
     unlink(path);
