@@ -91,6 +91,18 @@ Test(prune, keeps_what_a_restore_point_needs)
     expect("log", "22.seg 82.seg 92.seg ");
 }
 
+Test(prune, keeps_the_segment_that_begins_or_ends_at_a_restore_point)
+{
+    const struct restore_point indexed = { .name = "index", .revision = 72, .index = 72 };
+    struct error error = { 0 };
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &indexed, &error), FETCH_OK, "%s",
+                 error.message);
+    restore_point_add("first", 32);
+    restore_point_add("last", 51);
+    prune(0, 99 * DAY_MS, false);
+    expect("log", "22.seg 32.seg 42.seg 62.seg 72.seg 82.seg 92.seg ");
+}
+
 Test(prune, keeps_the_entries_between_a_restore_points_revision_and_its_index)
 {
     const struct restore_point restore_point = { .name = "users", .revision = 21, .index = 35 };
