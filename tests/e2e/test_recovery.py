@@ -14,6 +14,7 @@ from harness.cluster import (HOLDFASTCTL, Cluster, Node, ctl, free_ports, holdfa
 from harness.metrics import metric
 
 
+@pytest.mark.smoke
 def test_a_cluster_that_lost_all_members_is_restored(archived, repository):
     fill(archived.nodes[0], "key", 20)
     holdfastctl(archived.endpoints, "del", "key007")

@@ -9,10 +9,20 @@ import pathlib
 import grpc
 import pytest
 
-from harness.backup import wait_archived
-from harness.cluster import WAIT_S, Cluster, holdfastctl, wait_until
+from harness.backup import BUMP, wait_archived
+from harness.cluster import WAIT_S, Cluster, holdfastctl, revision_of, wait_until
 from harness.metrics import metric
 from harness.standby import accepts_writes, gate, has_value, standby_of, standbys_of, state
+
+
+@pytest.mark.smoke
+def test_a_promoted_standby_has_the_archived_keys_and_accepts_writes(site):
+    """The old cluster stays up, because the command would probe a dead one for five seconds."""
+    standby = site.standby.start().wait_ready()
+    holdfastctl(standby.endpoint, "standby", "promote", "--force")
+    assert holdfastctl(standby.endpoint, "put", "key", "new", "--prev-kv").stdout == b"OK\nkey\nold\n"
+    assert revision_of(standby.endpoint) == BUMP + 3
+    standby.wait_for("base backup complete").stop()
 
 
 def test_a_switch_needs_a_majority_of_the_group(archived, repository):

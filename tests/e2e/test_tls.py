@@ -117,6 +117,19 @@ def test_the_metrics_port_refuses_cross_origin_reads_with_a_certificate(authorit
             connection.close()
 
 
+@pytest.mark.smoke
+def test_a_user_logs_in_with_a_password(authority):
+    with Cluster(1, server_flags(authority, "--bcrypt-cost=4"), node_class=TlsNode) as cluster:
+        node = cluster.start().nodes[0]
+        ca = f"--cacert={authority.cert}"
+        for line in "user add root:secret", "auth enable", "--user=root:secret put key value":
+            ctl(node, ca, *line.split())
+        assert holdfastctl(node.client_url, ca, "--user=root:secret", "get", "key").stdout == b"key\nvalue\n"
+        assert b"authentication failed" in ctl(node, ca, "--user=root:guess", "get", "key", check=False).stderr
+        assert b"user name is empty" in ctl(node, ca, "get", "key", check=False).stderr
+        node.stop()
+
+
 def test_a_certificate_names_a_user(authority):
     ca = authority.cert
     flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", ca,

@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import json
+import math
 import random
 import re
 import subprocess
@@ -10,8 +11,8 @@ import subprocess
 import pytest
 
 from harness.backup import wait_archived
-from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, run, wait_until
-from harness.faults import FAST
+from harness.cluster import HOLDFASTCTL, Cluster, free_ports, holdfastctl, run, wait_until
+from harness.faults import FAST, SlowLink
 from harness.rpc import Client, pb, prefix_end, txn
 
 WORDS = "the quorum of members will elect a new leader when this one is lost and every write survives".split()
@@ -196,6 +197,38 @@ def test_writes_during_the_question_are_kept(world):
         world.write("app", {keys[1]: None})
         assert b"Restored  1 of 3 keys" in process.communicate(b"y\n")[0] and process.returncode == 0
     world.check(b"k/")
+
+
+class Tripwire(SlowLink):
+    """A proxy that calls `action` once, before it forwards the first request that contains `text`."""
+
+    def __init__(self, port, to_port, text, action):
+        self.text, self.action = text, action
+        super().__init__(port, to_port, math.inf, 0)
+
+    def carry(self, source, wire, in_flight):
+        seen = b""
+        with contextlib.suppress(OSError):
+            while wire is self.there and self.action and (chunk := source.recv(self.CHUNK_BYTES)):
+                seen += chunk
+                if self.text in seen:
+                    self.action()
+                    self.action = None
+                in_flight.put((0, chunk))
+        super().carry(source, wire, in_flight)
+
+
+@pytest.mark.smoke
+def test_writes_between_the_last_read_and_the_put_are_kept(world):
+    recreated, rewritten, deleted, untouched = world.fill(b"k/", 4)
+    since = world.write("job", {recreated: None, rewritten: b"", deleted: b"", untouched: None})
+    port, = free_ports(1)
+    proxy = Tripwire(port, world.cluster.nodes[0].client_port, world.expected[recreated],
+                     lambda: world.write("app", {recreated: b"new", rewritten: b"new", deleted: None}))
+    with contextlib.closing(proxy):
+        done = holdfastctl(f"127.0.0.1:{port}", *world.command("--prefix=k/", "--since", since, "--yes"))
+    world.check(b"k/")
+    assert b"Restored  1 of 4 keys" in done.stdout
 
 
 def test_an_interrupted_run_is_completed(world):

@@ -149,6 +149,7 @@ def test_ids_and_invalid_requests(client, stream, prefix):
     assert stream.create(WATCH_ID_7, key=prefix).watch_id == 7
 
 
+@pytest.mark.smoke
 def test_compacted(client, stream, prefix):
     """A deletion at the compacted revision is still delivered (etcd issues 18089 and 19179)."""
     first = client.put(prefix, b"0").header.revision
