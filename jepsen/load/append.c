@@ -26,13 +26,6 @@ struct plan {
     bool writes;
 };
 
-/* Empties a list. Its size is bounded by that of a value. */
-static void list_reset(struct buffer *list)
-{
-    buffer_done(list);
-    *list = buffer_growable(BUFFER_UNCAPPED);
-}
-
 static const char *list_text(const struct buffer *list)
 {
     ASSERT(!list->has_overflowed);
@@ -47,6 +40,7 @@ static void plan_make(struct worker *w, struct plan *plan)
     plan->writes = false;
     for (uint32_t i = 0; i < plan->count; i++) {
         struct part *p = &plan->parts[i];
+        p->before = p->after = buffer_growable(BUFFER_UNCAPPED); /* bounded by a value's size */
         p->key = first + (offset + i) % KEYS;
         p->element = below(w, 2) == 0 ? load_number(w->load) : 0;
         plan->writes = plan->writes || p->element != 0;
@@ -67,7 +61,6 @@ static int64_t before_read(struct worker *w, struct plan *plan)
         struct part *p = &plan->parts[i];
         const Mvccpb__KeyValue *kv = txn_found(r, i);
         p->mod = kv ? kv->mod_revision : 0;
-        list_reset(&p->before);
         if (kv)
             buffer_add(&p->before, slice_of(kv->value.data, kv->value.len - 1));
         else
@@ -105,7 +98,6 @@ static void writes_run(struct worker *w, struct plan *plan)
         txn_if_mod(&txn, p->name, p->mod);
         if (p->element == 0)
             continue;
-        list_reset(&p->after);
         buffer_add_format(&p->after, "%s%s%" PRIu64 "]", list_text(&p->before),
                           p->mod != 0 ? " " : "", p->element);
         txn_put(&txn, p->name, list_text(&p->after));
@@ -122,7 +114,7 @@ static void writes_run(struct worker *w, struct plan *plan)
 
 static void step(struct worker *w)
 {
-    static _Thread_local struct plan plan; /* its lists are freed by the next step */
+    struct plan plan = { 0 };
     plan_make(w, &plan);
     value_make(w, &plan, false);
     op_invoke(w, "txn");
@@ -134,6 +126,10 @@ static void step(struct worker *w)
     } else {
         value_make(w, &plan, true);
         op_end(w, OP_OK, revision);
+    }
+    for (uint32_t i = 0; i < plan.count; i++) {
+        buffer_done(&plan.parts[i].before);
+        buffer_done(&plan.parts[i].after);
     }
 }
 
