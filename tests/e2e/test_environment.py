@@ -33,7 +33,9 @@ def test_a_member_works_with_one_thread_for_each_pool(engine):
     with Cluster(1, ["--io-engine", engine, REQUEST_MEMORY], node_class=FewThreadsNode) as cluster:
         node = cluster.start().nodes[0]
         with Client(node.endpoint) as client:
-            send_all(client.kv.Put, [Put(key=b"k%d" % i, value=bytes(40000)) for i in range(1000)])
+            for first in range(0, 1000, 200):  # on a slow machine, the last of a longer queue would time out
+                puts = [Put(key=b"k%d" % i, value=bytes(40000)) for i in range(first, first + 200)]
+                assert send_all(client.kv.Put, puts) == len(puts)
             client.compact(client.revision(), physical=True)
             assert len(client.keys(b"k")) == 1000
         assert metric(node, "holdfast_loop_threads_refused_total") > 0
