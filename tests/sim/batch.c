@@ -94,8 +94,7 @@ static pid_t run_begin(const struct run_options *options, bool is_quiet, struct 
         be_quiet();
     alarm(RUN_WALL_S_MAX);
     *result = run(options);
-    fflush(NULL);
-    _exit(result->is_good ? 0 : 1);
+    run_child_exit(result->is_good ? 0 : 1);
 }
 
 static bool run_succeeded(int status, const struct run_result *result)

@@ -160,7 +160,7 @@ static uint64_t failover_in_child(const struct loss *loss, uint64_t seed)
     ASSERT(pid >= 0);
     if (pid == 0) {
         uint64_t us = failover_us(loss, seed, false);
-        _exit(write(ends[1], &us, sizeof us) == sizeof us && us != UINT64_MAX ? 0 : 1);
+        run_child_exit(write(ends[1], &us, sizeof us) == sizeof us && us != UINT64_MAX ? 0 : 1);
     }
     close(ends[1]);
     uint64_t us = UINT64_MAX;

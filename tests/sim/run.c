@@ -535,6 +535,16 @@ void run_scratch_enter(void)
     ASSERT(mkdir(scratch, 0700) == 0 && chdir(scratch) == 0);
 }
 
+void __lsan_do_leak_check(void) __attribute__((weak));
+
+_Noreturn void run_child_exit(int code)
+{
+    fflush(NULL);
+    if (code == 0 && __lsan_do_leak_check)
+        __lsan_do_leak_check();
+    _exit(code);
+}
+
 /* Returns the number of standbys. Few runs have a second region, because it makes them slower. */
 static uint32_t standbys_of(uint64_t seed)
 {

@@ -55,4 +55,8 @@ void run_scratch_enter(void);
 /* Removes any files that a run in that process left behind. */
 void run_scratch_remove(pid_t pid);
 
+/* Ends a forked child. If `code` is 0, a sanitized build first checks for leaks, which _exit alone
+ * would skip. A failed run is not torn down, so it always leaks. */
+_Noreturn void run_child_exit(int code);
+
 #endif

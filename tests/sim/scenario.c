@@ -68,8 +68,7 @@ static pid_t run_in_child(const struct scenario *c, const struct run_args *r, ui
     if (pid > 0)
         return pid;
     bool is_good = run_one(c, r, seed);
-    fflush(stdout);
-    _exit(is_good ? EXIT_GOOD : EXIT_BAD);
+    run_child_exit(is_good ? EXIT_GOOD : EXIT_BAD);
 }
 
 struct child {
