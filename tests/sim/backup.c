@@ -10,6 +10,7 @@
 #include "storage/snapshot/etcd_file.h"
 #include "storage/snapshot/trailer.h"
 #include "tests/sim/client.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/host.h"
 
 enum {
@@ -156,8 +157,9 @@ static void saved_compare(struct sim *sim, const struct saved *a, const struct s
     int64_t to = a->revision < b->revision ? a->revision : b->revision;
     int64_t from =
         a->compact_revision > b->compact_revision ? a->compact_revision : b->compact_revision;
-    if (from <= to && (history_sum(a, from, to) != history_sum(b, from, to) ||
-                       state_sum(a, to) != state_sum(b, to)))
+    if (!exempt_if(from > to, EXEMPT_SNAPSHOTS_DISJOINT) &&
+        (history_sum(a, from, to) != history_sum(b, from, to) ||
+         state_sum(a, to) != state_sum(b, to)))
         sim_fail(sim, "snapshots: those of revisions %lld and %lld differ at revision %lld",
                  (long long)a->revision, (long long)b->revision, (long long)to);
 }

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "tests/sim/exempt.h"
 
 enum { RUN_WALL_S_MAX = 600 }; /* a run that takes longer is considered hung */
 
@@ -184,6 +185,7 @@ static void print_summary(const struct batch *m, FILE *to)
     double took_s = wall_s() - m->began_s;
     double hours = (double)m->virtual_us / 3.6e9;
     tally_print(&m->tally, to);
+    exempt_print(to);
     fprintf(to,
             "seeds %" PRIu64 "-%" PRIu64 ": %.1f virtual hours in %.0f s, %" PRIu64
             " operations, %" PRIu64 " faults\n",

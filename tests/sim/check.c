@@ -8,6 +8,7 @@
 #include "raft/raft_internal.h"
 #include "server/members/epoch.h"
 #include "tests/sim/check_internal.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/lease_clients.h"
 #include "tests/support/counts_check.h"
 
@@ -42,7 +43,7 @@ void sim_check_free(struct sim_check *check)
 void sim_check_on_start(struct sim_host *h)
 {
     h->sim->check->nodes[h->index] = (struct node_view){ 0 };
-    if (h->is_reverted)
+    if (exempt_if(h->is_reverted, EXEMPT_PROMISES_LOST))
         h->sim->check->promises[h->index] = (struct sim_promise){ 0 };
     if (sim_host_inspect(h) && !h->has_other_history)
         sim_promise_on_start(&h->sim->check->promises[h->index], h, sim_host_inspect(h));
@@ -121,7 +122,8 @@ static void check_leader(struct sim_host *h, const struct node_debug_state *node
 static void check_state(struct sim_host *h, struct raft_pos at, uint64_t hash)
 {
     struct check_timeline *timeline = check_timeline_of(h->sim->check, at.term);
-    if (at.index == 0 || at.index > timeline->log_count || h->has_diverged)
+    if (at.index == 0 || at.index > timeline->log_count ||
+        exempt_if(h->has_diverged, EXEMPT_STATE_DIVERGED))
         return;
     struct applied_entry *known = check_timeline_at(timeline, at.index);
     if (known->hash == 0)
@@ -294,7 +296,7 @@ static void damage_clear_if_repaired(struct sim_host *h, const struct node_debug
 void sim_check_turn(struct sim_host *h)
 {
     const struct node_debug_state *node = h->is_node ? sim_host_inspect(h) : NULL;
-    if (!node || h->has_other_history)
+    if (!node || exempt_if(h->has_other_history, EXEMPT_OTHER_HISTORY))
         return;
     struct node_view *v = &h->sim->check->nodes[h->index];
     struct check_timeline *timeline = check_timeline_newest(h->sim->check);
@@ -458,7 +460,8 @@ void sim_check_stores(struct sim *sim)
         if (!hash_of(node, &hash))
             sim_fail(sim, "%s cannot read its store", h->name);
         else if (first_host && hash != first &&
-                 (sim->options.standby_count == 0 || node->state->revision == revision))
+                 !exempt_if(sim->options.standby_count > 0 && node->state->revision != revision,
+                            EXEMPT_STORES_UNCOMPARED))
             sim_fail(sim, "%s and %s hold different keys", first_host->name, h->name);
         first = hash;
         first_host = h;

@@ -5,13 +5,14 @@
 
 #include "server/keyspace/users.h"
 #include "tests/sim/check_internal.h"
+#include "tests/sim/exempt.h"
 
 void check_auth_state(struct sim_host *h, const struct node_debug_state *node, bool is_first)
 {
     struct sim_check *check = h->sim->check;
     struct check_auth_floor *floor = &check->auth_floors[h->index];
     const struct node *n = sim_host_node(h);
-    if (check->timeline_count > 1)
+    if (exempt_if(check->timeline_count > 1, EXEMPT_AUTH_AFTER_FAILOVER))
         return; /* a failover may lose the newest changes */
     /* A promoted standby restarts as a member before its timeline exists. It may lag behind the old
      * cluster, but not behind what it enforced as a standby. */

@@ -5,6 +5,7 @@
 #include "raft/raft_internal.h"
 #include "server/cluster/forming.h"
 #include "server/node/inspect.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/host.h"
 
 /* ---- when a promise is made ---- */
@@ -79,7 +80,7 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
         *promise = (struct sim_promise){ 0 };
         return;
     }
-    if (!node_is_bootstrapped(node->node))
+    if (exempt_if(!node_is_bootstrapped(node->node), EXEMPT_PROMISES_LOST))
         return; /* a member with a blank disk cannot vote, so any loss is harmless */
     if (r->term < promise->term || (r->term == promise->term && r->vote != promise->vote))
         sim_fail(h->sim,
@@ -88,7 +89,7 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
                  h->name, promise->vote, promise->term, r->vote, r->term);
     uint64_t index = promise->acked.index;
     uint64_t term;
-    if (raft_repair_abstains(r) || index < r->log.start.index)
+    if (exempt_if(raft_repair_abstains(r), EXEMPT_PROMISES_LOST) || index < r->log.start.index)
         promise->acked = (struct raft_pos){ 0 };
     else if (is_vouched_for(promise, r))
         return;

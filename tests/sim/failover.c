@@ -11,6 +11,7 @@
 #include "server/node/min_point.h"
 #include "tests/sim/check.h"
 #include "tests/sim/directory.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
 
@@ -214,6 +215,7 @@ static bool promote_if_blocked(struct failover *t, int64_t *ret_revision)
         return false;
     sim_trace_line(t->sim, "the operator gives up the archive after entry %lu",
                    (unsigned long)last_index_of(api));
+    exempt_count(EXEMPT_ARCHIVE_DISCARDED);
     sim_check_may_lose(t->sim, last_index_of(api));
     t->is_token_lost |= lacks_token_key(t, api);
     *ret_revision = node_machine_state(api->options.node)->revision;

@@ -10,6 +10,7 @@
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/fallback.h"
 #include "tests/sim/check_internal.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/fake_repository.h"
 
 static uint64_t stopped_clock_us(struct io *io)
@@ -41,12 +42,13 @@ static void state_compare(struct sim *sim, const struct machine_state *state)
     struct check_timeline *timeline = check_timeline_of(sim->check, state->applied.term);
     uint64_t index = state->applied.index;
     /* Members of a superseded cluster upload entries that may or may not have been committed. */
-    if (index > timeline->log_count && timeline != check_timeline_newest(sim->check))
+    if (index > timeline->log_count &&
+        exempt_if(timeline != check_timeline_newest(sim->check), EXEMPT_RESTORE_UNCOMPARED))
         return;
     if (index > timeline->log_count)
         sim_fail(sim, "archive: contains entry %llu, which no member has applied",
                  (unsigned long long)index);
-    else if (timeline->log[index - 1].hash != 0 &&
+    else if (!exempt_if(timeline->log[index - 1].hash == 0, EXEMPT_RESTORE_UNCOMPARED) &&
              timeline->log[index - 1].hash != machine_state_hash(state))
         sim_fail(sim, "archive: the restored state differs from the members' at entry %llu",
                  (unsigned long long)index);

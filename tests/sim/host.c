@@ -15,6 +15,7 @@
 #include "storage/disk/keyring.h"
 #include "tests/sim/check.h"
 #include "tests/sim/directory.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/fake_witness.h"
 
 enum {
@@ -511,7 +512,7 @@ bool sim_host_start(struct sim_host *h)
     sim_proc_wake(h->proc, h->proc->busy_until_us);
     h->member_id = sim_host_inspect(h)->member_id;
     sim_trace_line(h->sim, "%s starts", h->name);
-    if (!h->sim->has_operator)
+    if (!exempt_if(h->sim->has_operator, EXEMPT_OPERATOR_PROFILE))
         sim_check_on_start(h);
     return true;
 }

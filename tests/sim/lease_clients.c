@@ -10,6 +10,7 @@
 #include "server/keyspace/lease.h"
 #include "server/lease/rpc.h"
 #include "server/node/inspect.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/host.h"
 #include "tests/sim/lease_promise.h"
 
@@ -259,7 +260,7 @@ static bool lease_exists(const struct node_debug_state *node, int64_t id)
     struct kv_view *view;
     struct keyspace_lease lease;
     bool found = true;
-    if (kv_view_open(node->kv, &view) != KV_OK)
+    if (exempt_if(kv_view_open(node->kv, &view) != KV_OK, EXEMPT_LEASE_UNREADABLE))
         return true; /* unknown, so assume that it exists */
     ASSERT(keyspace_lease_find(view, id, &lease, &found) == KEYSPACE_OK || node->has_failed);
     kv_view_close(view);

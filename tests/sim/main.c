@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "tests/sim/batch.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/measure.h"
 #include "tests/sim/minimise.h"
 #include "tests/sim/scenario.h"
@@ -198,6 +199,7 @@ static int run_one(const struct run_options *o)
     clock_gettime(CLOCK_MONOTONIC, &ended);
     double took_s =
         (double)(ended.tv_sec - began.tv_sec) + (double)(ended.tv_nsec - began.tv_nsec) / 1e9;
+    exempt_print(stdout);
     printf("seed %" PRIu64 ": %s, trace %016" PRIx64 ", %" PRIu64 " events, %" PRIu64
            " operations, %" PRIu64 " entries, %u faults, %.1f s\n",
            o->seed, r.is_good ? "good" : "FAILED", r.hash, r.event_count, r.op_count,
@@ -208,6 +210,7 @@ static int run_one(const struct run_options *o)
 
 int main(int argc, char **argv)
 {
+    exempt_setup();
     if (argc > 1 && strcmp(argv[1], "--scenario") == 0)
         return scenario_main(argc - 2, argv + 2);
     if (argc > 1 && strcmp(argv[1], "--measure") == 0)

@@ -6,6 +6,7 @@
 #include "base/number.h"
 #include "tests/sim/canary.h"
 #include "tests/sim/check.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/majority_internal.h"
 
 enum {
@@ -172,7 +173,7 @@ static const char *observe(struct checker *c)
     for (bool is_done = false; !is_done && !sim->has_failed;) {
         region_turn(c->m.o.region);
         sim_run_until(sim, sim->now_us + STEP_US);
-        if (!majority_is_quorum(sim, c->m.nodes))
+        if (exempt_if(!majority_is_quorum(sim, c->m.nodes), EXEMPT_MAJORITY_CHANGED))
             return "ended by a membership change";
         struct sim_host *damaged = c->m.damaged;
         if (damaged && damaged->is_serving && !damaged->was_repairing)
@@ -201,7 +202,7 @@ void majority_check(const struct majority_options *options)
     struct checker c = { .m = { .o = *options, .rng = sim_rng(sim, SIM_RNG_MAJORITY, 0, 0) },
                          .began_us = sim->now_us };
     if (!majority_faults_begin(&c.m)) {
-        tally_add(options->tally, "majority: outcome: too few intact voters");
+        exempt_count(EXEMPT_MAJORITY_TOO_FEW);
         return;
     }
     for (uint32_t i = 0; i < sim->options.node_count; i++)

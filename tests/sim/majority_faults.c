@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "tests/sim/check.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/majority_internal.h"
 
@@ -284,7 +285,7 @@ bool majority_faults_begin(struct majority *m)
         faults_keep(m, faulty & ~m->nodes);
     else
         faults_draw(m, leader);
-    if (awaits_first_timeline(sim))
+    if (exempt_if(awaits_first_timeline(sim), EXEMPT_MAJORITY_NEW_CLUSTER))
         fake_repository_heal(sim->fake_repository);
     else
         repository_fault_draw(m);

@@ -15,6 +15,7 @@
 #include "tests/sim/auth_workload.h"
 #include "tests/sim/backup.h"
 #include "tests/sim/check.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/failover.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/fake_witness.h"
@@ -427,6 +428,9 @@ static void phase_liveness(struct run *r)
     struct sim *sim = r->sim;
     if (!settle(r))
         return;
+    for (const struct sim_host *h = sim->hosts; h < sim->hosts + sim->options.node_count; h++)
+        if (h->is_used && !sim_host_must_serve(h))
+            exempt_count(EXEMPT_MEMBER_EXCUSED);
     uint64_t applied = sim_check_applied(sim);
     uint64_t ops = ops_done(r);
     uint64_t end_us = sim->now_us + CONVERGE_US + WAIT_FSYNCS * (uint64_t)r->timing.fsync_us_max;
@@ -465,6 +469,7 @@ static void phase_liveness(struct run *r)
 static void phase_failover(struct run *r, enum failover_kind how)
 {
     if (how != FAILOVER_SWITCH) {
+        exempt_count(EXEMPT_LIVENESS_FAILOVER);
         faults_end(r);
         failover_begin(r->sim, how);
         clients_stop(r);
@@ -601,7 +606,7 @@ struct run_result run(const struct run_options *options)
     sim_run_until(r.sim, r.sim->now_us + WARM_UP_US);
     phase_faults(&r);
     enum failover_kind how = failover_kind_of(r.sim);
-    if (how > FAILOVER_SWITCH && !failover_has_data(r.sim))
+    if (how > FAILOVER_SWITCH && exempt_if(!failover_has_data(r.sim), EXEMPT_FAILOVER_NO_DATA))
         how = FAILOVER_NONE;
     if (!r.sim->has_failed && how <= FAILOVER_SWITCH)
         phase_majority(&r);

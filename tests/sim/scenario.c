@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "tests/sim/drill.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/run.h"
 
 enum { EXIT_GOOD, EXIT_BAD, EXIT_USAGE, JOBS_MAX = 16, STANDBYS = 3 };
@@ -167,6 +168,7 @@ static int run_named(const char *name, const struct run_args *r)
         fprintf(stderr, "unknown scenario \"%s\"\n", name);
         return EXIT_USAGE;
     }
+    exempt_print(stdout);
     printf("%u passed, %u failed\n", good, bad);
     return bad == 0 ? EXIT_GOOD : EXIT_BAD;
 }

@@ -10,6 +10,7 @@
 #include "server/keyspace/key_range.h"
 #include "tests/sim/check.h"
 #include "tests/sim/client_pool.h"
+#include "tests/sim/exempt.h"
 #include "watch.pb-c.h"
 
 enum {
@@ -109,7 +110,7 @@ static void check_prev(struct sim_watcher *w, const Mvccpb__Event *event, size_t
     bool may_be_compacted =
         event->kv->mod_revision - 1 < sim_check_changes(w->all->pool.sim)->compact_revision;
     if (event->prev_kv ? !before || !is_change(event->prev_kv, before)
-                       : before && !may_be_compacted)
+                       : before && !exempt_if(may_be_compacted, EXEMPT_WATCH_PREV_COMPACTED))
         watch_fail(w, "wrong prev_kv at revision %" PRId64, event->kv->mod_revision);
 }
 
@@ -159,6 +160,7 @@ static void on_message(void *owner, struct slice message)
         r && r->canceled && r->compact_revision == 0 && sim_token(w->all->pool.sim) != NULL;
     bool is_of_stream = r && r->watch_id == -1 && r->n_events == 0 && w->is_created;
     if (is_refused) { /* the token had expired, or there was none yet */
+        exempt_count(EXEMPT_WATCH_REFUSED);
         w->is_over = true;
         sim_client_move(w->base.client);
     } else if (!r || !r->header || w->is_over || (r->watch_id != 0 && !is_of_stream) ||

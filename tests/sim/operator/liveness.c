@@ -3,6 +3,7 @@
  * phase in tests/sim/majority.h, this runs at every step, and adds no faults of its own. */
 #include "server/members/epoch.h"
 #include "server/node/replica/config.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/operator/world.h"
 
 /* A request that was sent before may have to time out, and an election may follow. */
@@ -37,7 +38,8 @@ static bool must_serve(const struct world_host *h)
 {
     const struct node_debug_state *own = healthy_member(h);
     const struct membership *m = own ? node_config_current(own->node) : NULL;
-    if (!m || !h->world->is_writing || is_exempt(h, own) || membership_is_joint(m))
+    if (!m || !h->world->is_writing ||
+        exempt_if(is_exempt(h, own) || membership_is_joint(m), EXEMPT_MAJORITY_SUSPENDED))
         return false;
     uint32_t voters = 0, healthy = 0;
     for (uint32_t i = 0; i < m->member_count; i++)
@@ -47,7 +49,7 @@ static bool must_serve(const struct world_host *h)
         const struct membership_member *member = node ? membership_by_id(m, node->member_id) : NULL;
         if (!member || (peer != h && !is_reached(h, peer)))
             continue;
-        if (is_exempt(peer, node)) /* it may be the leader */
+        if (exempt_if(is_exempt(peer, node), EXEMPT_MAJORITY_SUSPENDED)) /* it may be the leader */
             return false;
         healthy +=
             member->roles == RAFT_VOTER &&

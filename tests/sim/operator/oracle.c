@@ -6,6 +6,7 @@
 
 #include "server/machine/succession.h"
 #include "server/members/epoch.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/host.h"
 
 enum { RETURNS_AFTER_ROLLBACK = 2 };
@@ -52,12 +53,11 @@ static void revision_learn(struct oracle *o, uint32_t id, int64_t revision)
 static void revision_check_unique(struct oracle *o, uint32_t id)
 {
     const struct oracle_write *w = &o->writes[id];
-    if (!w->is_recorded || o->keeps_revisions || o->has_lost_records)
-        return;
+    bool may_reuse = !w->is_recorded || o->keeps_revisions || o->has_lost_records;
     for (uint32_t i = w->first; i <= o->write_count; i++) {
         const struct oracle_write *other = &o->writes[i];
         if (i != id && other->revision == w->revision && other->first == w->first &&
-            other->is_recorded)
+            other->cluster && !exempt_if(may_reuse || !other->is_recorded, EXEMPT_ORACLE_REVISION))
             sim_fail(o->sim, "revision %" PRId64 " was given to writes %u and %u", w->revision, i,
                      id);
     }
@@ -163,17 +163,18 @@ static const char *succession_fault(const struct oracle *o, const struct oracle_
     const struct oracle_cluster *old = o->primary;
     uint32_t fork = anchor_of(o, next->base);
     uint64_t recovery_us = permit_find(o, PERMIT_RECOVERY);
-    if (are_unrelated(o, old, next))
+    if (exempt_if(are_unrelated(o, old, next), EXEMPT_ORACLE_UNRELATED))
         return NULL;
     if (next->primary_us != 0)
-        return next->returns > 0 ? NULL : "it was superseded";
-    if (is_overridden(o))
+        return exempt_if(next->returns > 0, EXEMPT_ORACLE_RETURN) ? NULL : "it was superseded";
+    if (exempt_if(is_overridden(o), EXEMPT_ORACLE_OVERRIDE))
         return NULL;
     if (next->epoch == 0)
         return "it was bootstrapped without --start-over";
     if (!oracle_includes(o, old->last, fork) || !oracle_includes(o, fork, anchor_of(o, old->base)))
         return "it does not fork from the primary";
-    if (!oracle_includes(o, fork, o->archived) && !is_permitted(o, PERMIT_REWIND))
+    if (!oracle_includes(o, fork, o->archived) &&
+        !exempt_if(is_permitted(o, PERMIT_REWIND), EXEMPT_ORACLE_REWIND))
         return "it lacks archived writes";
     if (is_permitted(o, PERMIT_PROMOTION))
         return NULL;
@@ -220,7 +221,8 @@ static void archived_advance(struct oracle *o)
     while (id != 0 && (o->writes[id].cluster != c ||
                        o->writes[id].acked_us + ORACLE_ARCHIVED_US > c->healthy_us))
         id = o->writes[id].parent;
-    if (id == 0 || o->writes[id].acked_us < c->live_us || o->rolled_back_us != 0)
+    if (id == 0 || o->writes[id].acked_us < c->live_us ||
+        exempt_if(o->rolled_back_us != 0, EXEMPT_ORACLE_RECOVERY_POINT))
         return;
     o->archived = id;
     for (; id != 0 && o->writes[id].acked_us >= c->live_us && !o->writes[id].is_archived;
@@ -254,7 +256,7 @@ void oracle_on_ack(struct oracle *o, const struct oracle_ack *ack)
     if (is_healthy && now_us >= c->healthy_us + ORACLE_SILENCE_US)
         c->live_us = now_us;
     c->healthy_us = is_healthy ? now_us : c->healthy_us;
-    if (c != o->primary)
+    if (exempt_if(c != o->primary, EXEMPT_ORACLE_OVERLAP))
         return;
     permits_end(o, ack->host, c->began_us, c->primary_us);
     archived_advance(o);
@@ -285,8 +287,8 @@ void oracle_check_restore(struct oracle *o, const struct oracle_state *state, in
     if (beyond != 0 && beyond < (int64_t)SUCCESSION_REVISION_BUMP / 2)
         sim_fail(o->sim, "a restore reports revision %" PRId64 ", but ends with write %u", revision,
                  state->last);
-    if (is_latest && o->primary && !is_overridden(o) && !is_permitted(o, PERMIT_REWIND) &&
-        !oracle_includes(o, state->last, o->archived))
+    if (is_latest && o->primary && !oracle_includes(o, state->last, o->archived) &&
+        !exempt_if(is_overridden(o) || is_permitted(o, PERMIT_REWIND), EXEMPT_ORACLE_REWIND))
         sim_fail(o->sim, "a restore of the latest state lacks write %u", o->archived);
 }
 
@@ -330,7 +332,8 @@ uint32_t oracle_check_lost(struct oracle *o, uint32_t last, const char *listing,
         if (is_kept && is_listed && is_complete)
             sim_fail(o->sim, "`standby lost` lists write %u, which the cluster has", id);
         if (!is_kept && (o->writes[id].cluster == o->primary ||
-                         (!is_listed && !may_vanish(o, &o->writes[id], is_complete))))
+                         (!is_listed && !exempt_if(may_vanish(o, &o->writes[id], is_complete),
+                                                   EXEMPT_ORACLE_VANISHED))))
             sim_fail(o->sim, "write %u of epoch %" PRIu64 " is lost, and `standby lost` omits it",
                      id, o->writes[id].cluster->epoch);
     }
