@@ -38,7 +38,6 @@ struct auth_workload {
         struct pool_client base; /* the operator */
     } root;
     struct rbac_clients *rbac_clients; /* NULL until the first grant */
-    bool may_write;
     enum step step;
     uint32_t round;
     bool may_be_done; /* the response to this step was lost */
@@ -154,7 +153,7 @@ static uint64_t step_end(struct auth_workload *w, struct slice response)
     enum step step = w->step++;
     w->may_be_done = false;
     if (step == ROLE_GRANT && w->rbac_clients == NULL && !w->is_stopping)
-        w->rbac_clients = rbac_clients_open(w->pool.sim, RBAC_CLIENTS, w->may_write);
+        w->rbac_clients = rbac_clients_open(w->pool.sim, RBAC_CLIENTS);
     if (step == ROLE_DELETE && response.size > 0)
         step = w->step++;
     if (step == READ_REVISION && w->rbac_clients != NULL)
@@ -247,10 +246,9 @@ static void begin(void *owner)
 
 /* ---- lifecycle ---- */
 
-struct auth_workload *auth_workload_open(struct sim *sim, bool may_write)
+struct auth_workload *auth_workload_open(struct sim *sim)
 {
     struct auth_workload *w = client_pool_open(sim, sizeof *w);
-    w->may_write = may_write;
     client_pool_add(&w->pool, &w->root.base,
                     &(struct pool_client_options){ .kind = 5,
                                                    .node_count = sim->options.node_count,

@@ -12,8 +12,7 @@
 
 struct auth_workload;
 
-/* If `may_write`, the clients also write, creating revisions that no recorded history explains. */
-struct auth_workload *auth_workload_open(struct sim *sim, bool may_write);
+struct auth_workload *auth_workload_open(struct sim *sim);
 
 /* Stops the clients, but keeps the token valid. */
 void auth_workload_stop(struct auth_workload *w);

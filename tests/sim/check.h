@@ -51,6 +51,10 @@ void sim_check_find_damage(struct sim *sim);
  * sim_check_find_damage first. */
 void sim_check_stores(struct sim *sim);
 
+/* Checks that the workload's history is linearizable. */
+struct check_history;
+void sim_check_history(struct sim *sim, const struct check_history *recorded);
+
 /* ---- changes that watchers must receive ---- */
 
 /* A change to a key, as recorded by the first member to apply it. */

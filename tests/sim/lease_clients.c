@@ -170,8 +170,8 @@ static void put(struct lease_client *l, struct sim_host *h)
     r.success = success;
     r.n_success = l->id % 3 == 0 ? 1 : KEYS_MAX;
     for (size_t i = 0; i < r.n_success; i++) {
-        int size = snprintf(keys[i], sizeof keys[i], "~lease/%02d/%d", (int)(KEYS_MAX - i),
-                            (int)(l->id % KEY_SETS));
+        int size = snprintf(keys[i], sizeof keys[i], LEASE_KEY_PREFIX "%02d/%d",
+                            (int)(KEYS_MAX - i), (int)(l->id % KEY_SETS));
         etcdserverpb__put_request__init(&puts[i]);
         puts[i].key = (ProtobufCBinaryData){ (size_t)size, (uint8_t *)keys[i] };
         puts[i].lease = l->id;
@@ -322,11 +322,6 @@ void lease_clients_on_fork(struct lease_clients *all, uint64_t index)
         lease_promise_on_fork(&all->lease_clients[i].promise, index);
 }
 
-bool lease_clients_have_keys(const struct lease_clients *all)
-{
-    return all->has_keys;
-}
-
 void lease_clients_attach_keys(struct lease_clients *all)
 {
     all->has_keys = true;
@@ -349,7 +344,7 @@ static bool has_lease(const struct node_debug_state *node)
         keyspace_leases_next(&walk, &lease, &found) != KEYSPACE_OK)
         found = true;
     keyspace_rows_close(&walk);
-    struct slice key = slice_of_text("~lease/");
+    struct slice key = slice_of_text(LEASE_KEY_PREFIX);
     struct arena arena;
     struct kv_cursor *cursor;
     struct kv_record record;

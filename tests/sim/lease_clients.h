@@ -9,6 +9,8 @@
 
 #include "tests/sim/sim.h"
 
+#define LEASE_KEY_PREFIX "~lease/"
+
 struct lease_clients;
 
 struct lease_clients *lease_clients_new(struct sim *sim);
@@ -25,11 +27,7 @@ void lease_clients_on_command(struct lease_clients *all, const struct node_debug
  * promises nothing there: a lease with the same ID is an earlier one. */
 void lease_clients_on_fork(struct lease_clients *all, uint64_t index);
 
-/* Returns true if the clients attach keys, as they do in one run in four. This creates revisions
- * that no recorded history explains. */
-bool lease_clients_have_keys(const struct lease_clients *all);
-
-/* Makes the clients attach keys, whatever the seed. */
+/* Makes the clients attach keys, as they otherwise do in one run in four. */
 void lease_clients_attach_keys(struct lease_clients *all);
 
 /* Stops granting and renewing leases. */

@@ -24,7 +24,6 @@ struct rbac_client {
 struct rbac_clients {
     struct client_pool pool;
     uint32_t count;
-    bool may_write;
     bool is_forbidden;
     uint64_t forbidden_us; /* when the revocation was confirmed */
     int64_t forbidden_revision;
@@ -114,7 +113,7 @@ static void begin(void *owner)
     const ProtobufCMessage *request;
     int key_bytes = snprintf(key, sizeof key, GUEST_PREFIX "%" PRIu32, g->base.number);
     ProtobufCBinaryData key_data = { (size_t)key_bytes, (uint8_t *)key };
-    g->is_read = prng_below(&g->base.rng, 2) || !g->all->may_write;
+    g->is_read = prng_below(&g->base.rng, 2) != 0;
     g->base.call.done = on_done;
     g->base.call.token = g->token;
     if (g->token[0] == '\0') {
@@ -140,10 +139,9 @@ static void begin(void *owner)
 
 /* ---- lifecycle ---- */
 
-struct rbac_clients *rbac_clients_open(struct sim *sim, uint32_t count, bool may_write)
+struct rbac_clients *rbac_clients_open(struct sim *sim, uint32_t count)
 {
     struct rbac_clients *all = client_pool_open(sim, sizeof *all + count * sizeof all->list[0]);
-    all->may_write = may_write;
     for (; all->count < count; all->count++) {
         struct rbac_client *g = &all->list[all->count];
         g->all = all;

@@ -15,8 +15,7 @@
 
 struct rbac_clients;
 
-/* The clients only read unless `may_write` is set. */
-struct rbac_clients *rbac_clients_open(struct sim *sim, uint32_t count, bool may_write);
+struct rbac_clients *rbac_clients_open(struct sim *sim, uint32_t count);
 
 /* Records that the permission has been revoked, at `revision` or earlier. */
 void rbac_clients_on_revoke(struct rbac_clients *all, int64_t revision);

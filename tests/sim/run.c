@@ -26,7 +26,6 @@
 #include "tests/sim/release.h"
 #include "tests/sim/watchers.h"
 #include "tests/sim/workload.h"
-#include "tools/check/checker.h"
 
 enum {
     STEP_US = 100000,
@@ -218,11 +217,9 @@ static void clients_open(struct run *r)
     struct prng backups = sim_rng(sim, SIM_RNG_BACKUP, 0, 1);
     if (prng_below(&backups, 2) == 0)
         r->backup = backup_open(sim, endpoints, sim->options.node_count);
-    /* If lease keys already make the history uncheckable, the RBAC clients may write too. */
-    bool may_write = lease_clients_have_keys(sim->lease_clients);
     struct prng users = sim_rng(sim, SIM_RNG_USERS, 0, 0);
-    if (prng_below(&users, may_write ? 2 : 4) == 0)
-        r->auth_workload = auth_workload_open(sim, may_write);
+    if (prng_below(&users, 3) == 0)
+        r->auth_workload = auth_workload_open(sim);
 }
 
 static void clients_pace(struct run *r, uint32_t think_ms)
@@ -268,16 +265,11 @@ static bool are_watchers_caught_up(struct run *r)
     return !r->watchers || watchers_are_caught_up(r->watchers);
 }
 
-/* Checks that the clients' history is linearizable. */
 static void clients_check(struct run *r)
 {
-    if (!r->clients || lease_clients_have_keys(r->sim->lease_clients))
+    if (!r->clients)
         return;
-    struct check_report report;
-    const struct check_wgl_budget budget = check_wgl_budget_default();
-    enum check_verdict verdict = check_all(workload_history(r->clients), 1, &budget, &report);
-    if (verdict == CHECK_INVALID)
-        sim_fail(r->sim, "clients: %s: %s", report.rule, report.text);
+    sim_check_history(r->sim, workload_history(r->clients));
     if (workload_counters(r->clients)->malformed > 0)
         sim_fail(r->sim, "clients: could not decode a response");
 }

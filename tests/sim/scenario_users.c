@@ -133,7 +133,7 @@ static void test_permission(struct scenario_run *s)
     enum { RBAC_CLIENTS = 6, ROUNDS = 4 };
     scenario_start(s);
     scenario_enable_auth(s);
-    struct rbac_clients *rbac_clients = rbac_clients_open(s->sim, RBAC_CLIENTS, true);
+    struct rbac_clients *rbac_clients = rbac_clients_open(s->sim, RBAC_CLIENTS);
     for (int round = 0; round < ROUNDS && !scenario_has_failed(s); round++) {
         allow(s);
         scenario_advance(s, 500 + prng_below(&s->rng, 1000));
@@ -622,7 +622,7 @@ static void test_shared_token(struct scenario_run *s)
     for (uint32_t node = 0; node < s->sim->options.node_count; node++)
         scenario_host(s, node)->clock_drift_ppm = FAST_PPM;
     scenario_start(s);
-    struct auth_workload *w = auth_workload_open(s->sim, false);
+    struct auth_workload *w = auth_workload_open(s->sim);
     for (uint32_t node = 0; node < s->sim->options.node_count; node++) {
         scenario_isolate(s, node);
         scenario_advance(s, TOKEN_EXPIRED_MS);

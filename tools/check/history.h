@@ -106,6 +106,9 @@ struct check_history {
     size_t value_slot_count;
     uint64_t next_i;
     uint32_t key_count;
+    /* Revisions that unrecorded clients created by writing other keys; borrowed. */
+    const int64_t *foreign;
+    size_t foreign_count;
 };
 
 /* Returns false if out of memory. */

@@ -17,6 +17,7 @@ struct order {
     size_t count;          /* number of revisions, the base included */
     uint32_t *writers;     /* the op that created the revision, or NO_OP */
     bool *branches;        /* the branch that the writer took */
+    bool *is_foreign;      /* it changes none of the history's keys */
     uint64_t *first_seen;  /* event of the first response at this revision or later */
     uint32_t *readers;     /* the first op that read this state without changing it, or NO_OP */
     uint32_t *reader_next; /* by op: the next reader of the same state */
@@ -58,7 +59,7 @@ static bool revisions_find(struct order *o)
             newest_op = i;
         }
     }
-    if ((uint64_t)(newest - o->base) > h->op_count)
+    if ((uint64_t)(newest - o->base) > h->op_count + h->foreign_count)
         return check_violation(
             h, o->report, "revision without a write", newest_op,
             "there are more revisions than operations that could have created them");
@@ -71,17 +72,24 @@ static bool order_open(struct order *o)
     const struct check_history *h = o->history;
     o->writers = malloc(o->count * sizeof *o->writers);
     o->branches = calloc(o->count, sizeof *o->branches);
+    o->is_foreign = calloc(o->count, sizeof *o->is_foreign);
     o->first_seen = malloc(o->count * sizeof *o->first_seen);
     o->readers = malloc(o->count * sizeof *o->readers);
     o->reader_next = malloc((h->op_count + 1) * sizeof *o->reader_next);
     o->op_revision = calloc(h->op_count + 1, sizeof *o->op_revision);
     o->event_ops = malloc((h->next_i + 1) * sizeof *o->event_ops);
-    if (!o->writers || !o->branches || !o->first_seen || !o->readers || !o->reader_next ||
-        !o->op_revision || !o->event_ops || !check_replay_open(&o->replay, h, o->report))
+    if (!o->writers || !o->branches || !o->is_foreign || !o->first_seen || !o->readers ||
+        !o->reader_next || !o->op_revision || !o->event_ops ||
+        !check_replay_open(&o->replay, h, o->report))
         return false;
     for (size_t i = 0; i < o->count; i++) {
         o->writers[i] = o->readers[i] = NO_OP;
         o->first_seen[i] = UINT64_MAX;
+    }
+    for (size_t i = 0; i < h->foreign_count; i++) {
+        size_t slot = slot_of(o, h->foreign[i]);
+        if (slot < o->count)
+            o->is_foreign[slot] = true;
     }
     for (uint32_t i = 0; i < h->op_count; i++) {
         o->event_ops[h->ops[i].invoke_i] = i;
@@ -95,6 +103,7 @@ static void order_close(struct order *o)
 {
     free(o->writers);
     free(o->branches);
+    free(o->is_foreign);
     free(o->first_seen);
     free(o->readers);
     free(o->reader_next);
@@ -108,6 +117,9 @@ static void order_close(struct order *o)
 static bool writer_set(struct order *o, int64_t revision, uint32_t i, bool branch)
 {
     size_t slot = slot_of(o, revision);
+    if (o->is_foreign[slot])
+        return check_violation(o->history, o->report, "revision used twice", i,
+                               "an unrecorded client created revision %" PRId64, revision);
     if (o->writers[slot] != NO_OP && o->writers[slot] != i)
         return check_violation(o->history, o->report, "revision used twice", i,
                                "op %" PRIu32 " also created revision %" PRId64, o->writers[slot],
@@ -357,7 +369,7 @@ static bool replay(struct order *o)
         o->replay.revision = o->base + (int64_t)slot;
         if (slot > 0 && o->writers[slot] != NO_OP)
             is_valid = check_replay_op(&o->replay, o->writers[slot], o->branches[slot]);
-        else if (slot > 0)
+        else if (slot > 0 && !o->is_foreign[slot])
             is_valid = gap_fill(o, slot, unknown, unknown_count);
         for (uint32_t i = o->readers[slot]; is_valid && i != NO_OP; i = o->reader_next[i])
             is_valid = check_replay_op(&o->replay, i, h->ops[i].succeeded);

@@ -15,7 +15,8 @@
  * possible states until its next read, so the checker may miss a violation but never reports a
  * false one.
  *
- * Requires: all writers of the store are in the history, and each written value is unique.
+ * Requires: each revision is written in the history or listed as foreign, and each written value
+ *           is unique.
  * Thread:   any. Owner: the caller; no arguments are retained. */
 #ifndef TOOLS_CHECK_REVISION_H
 #define TOOLS_CHECK_REVISION_H

@@ -101,6 +101,26 @@ Test(check_revision, detects_an_old_value_at_a_new_revision)
     expect("response contradicts state");
 }
 
+Test(check_revision, foreign_revisions_explain_gaps_but_hide_no_violation)
+{
+    static const int64_t foreign[] = { 3, 4, 5, 6, 7, 2 };
+    put("a");
+    h->ops[get(1)].revision = 6;
+    expect("revision without a write");
+    h->foreign = foreign;
+    h->foreign_count = 5;
+    expect(NULL);
+    size_t op = get(1);
+    expect("stale");
+    h->ops[op].revision = 7;
+    expect(NULL);
+    step_of(op)->seen_count = 0;
+    step_of(op)->count = 0;
+    expect("response contradicts state");
+    h->foreign_count = 6;
+    expect("revision used twice");
+}
+
 Test(check_revision, detects_a_lost_update)
 {
     put("a");
