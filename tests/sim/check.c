@@ -101,12 +101,27 @@ static void check_acknowledged(struct sim_host *h, const struct node_debug_state
                  index, h->name);
 }
 
+/* Raft §5.4.2. Committing an older term's entry by counting replicas loses data only after two more
+ * elections (figure 8), so it is caught as it happens. */
+static void check_commit_rule(struct sim_host *h, const struct node_debug_state *node)
+{
+    const struct node_view *before = &h->sim->check->nodes[h->index];
+    uint64_t commit = raft_commit_index(node->raft);
+    if (before->is_known && before->term == node->status.term && commit > before->commit &&
+        raft_term_at(node->raft, commit) != node->status.term)
+        sim_fail(h->sim,
+                 "%s leads term %" PRIu64 ", but committed up to entry %" PRIu64
+                 " of term %" PRIu64,
+                 h->name, node->status.term, commit, raft_term_at(node->raft, commit));
+}
+
 static void check_leader(struct sim_host *h, const struct node_debug_state *node)
 {
     struct sim_check *check = h->sim->check;
     uint64_t term = node->status.term;
     uintptr_t known = (uintptr_t)map_get(&check->leaders, term);
     check_acknowledged(h, node);
+    check_commit_rule(h, node);
     if (known == 0) {
         ASSERT(map_put(&check->leaders, term, (void *)((uintptr_t)h->index + 1)));
         check_completeness(h, node);
