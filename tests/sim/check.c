@@ -436,24 +436,21 @@ static bool counts_agree(const struct node_debug_state *node)
     return agree;
 }
 
-void sim_check_find_damage(struct sim *sim)
+/* A store is damaged only while it has no process, so any pass that has completed began later. It
+ * finds nothing if the row has since been overwritten or compacted. */
+bool sim_check_is_repaired(const struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.node_count; i++) {
-        struct sim_host *h = &sim->hosts[i];
+        const struct sim_host *h = &sim->hosts[i];
         const struct node_debug_state *node = sim_host_inspect(h);
-        uint64_t hash;
-        struct error error;
-        if (h->damage != DAMAGE_STORE || !node ||
-            (hash_of(node, &hash) && counts_agree(node) &&
-             count_tree_is_valid(node->store, &error)))
+        if (!sim_host_must_serve(h))
             continue;
-        sim_trace_line(sim, "%s detects damage in its store", h->name);
-        h->was_repairing = true; /* treated as a repair */
-        struct sim_proc *before = sim_proc_enter(h->proc);
-        node_fail_store(sim_host_node(h), node->kv, KV_E_CORRUPT);
-        sim_proc_enter(before);
-        sim_proc_wake(h->proc, sim->now_us);
+        if (!node || h->damage == DAMAGE_JOURNAL || h->was_repairing || node_is_damaged(node->node))
+            return false;
+        if (h->damage == DAMAGE_STORE && node_counters(node->node).scrub_completed_s == 0)
+            return false;
     }
+    return sim_check_has_converged(sim);
 }
 
 void sim_check_stores(struct sim *sim)

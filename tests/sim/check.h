@@ -45,11 +45,11 @@ uint64_t sim_check_lag_us(const struct sim *sim, const struct node_debug_state *
 /* Returns true if all running members are at the same index and follow the same leader. */
 bool sim_check_has_converged(const struct sim *sim);
 
-/* Scans the stores to expose damage that no member has noticed yet. */
-void sim_check_find_damage(struct sim *sim);
+/* Returns true if they have converged, and each damaged one was repaired or has passed a scrub. */
+bool sim_check_is_repaired(const struct sim *sim);
 
-/* Checks that all stores and their memtables hold the same records, including old revisions. Call
- * sim_check_find_damage first. */
+/* Checks that all stores and their memtables hold the same records, including old revisions. This
+ * also exposes damage that a scrub has missed. */
 void sim_check_stores(struct sim *sim);
 
 /* Checks that the workload's history is linearizable. */

@@ -176,8 +176,6 @@ static const char *observe(struct checker *c)
         if (exempt_if(!majority_is_quorum(sim, c->m.nodes), EXEMPT_MAJORITY_CHANGED))
             return "ended by a membership change";
         struct sim_host *damaged = c->m.damaged;
-        if (damaged && damaged->is_serving && !damaged->was_repairing)
-            sim_check_find_damage(sim);
         if (damaged && damaged->was_repairing)
             since_us = sim->now_us;
         is_done = true;

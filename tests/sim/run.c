@@ -167,16 +167,9 @@ static bool is_equal(struct run *r)
     return sim_check_has_converged(r->sim);
 }
 
-/* Returns true if all damage that a member has noticed is repaired. */
 static bool is_repaired(struct run *r)
 {
-    for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
-        const struct sim_host *h = &r->sim->hosts[i];
-        if (sim_host_must_serve(h) &&
-            (h->damage == DAMAGE_JOURNAL || h->was_repairing || !sim_host_node(h)))
-            return false;
-    }
-    return is_equal(r);
+    return sim_check_is_repaired(r->sim);
 }
 
 static bool is_ended(struct run *r)
@@ -449,7 +442,6 @@ static void phase_liveness(struct run *r)
         sim_fail(sim, "liveness: the archive did not catch up");
     if (!wait_until(r, is_followed, CONVERGE_US))
         sim_fail(sim, "liveness: a standby did not catch up with the archive");
-    sim_check_find_damage(sim);
     if (!wait_until(r, is_repaired, CONVERGE_US))
         sim_fail(sim, "liveness: a damaged store was not repaired");
     if (!sim->has_failed)

@@ -13,6 +13,7 @@ enum {
     KEY_TREE = 1,  /* the size of a FAULT_ROW */
     ANY_VOTER = 1, /* the size of a FAULT_MEMBER_DEMOTE */
     NEW_ID = 100,
+    SCRUB_MS = 5000,
 };
 
 static uint32_t host_count(const struct scenario_run *s)
@@ -28,6 +29,8 @@ static uint32_t all_hosts(const struct scenario_run *s)
 /* Gives every store a row to damage. Returns the leader. */
 static uint32_t start(struct scenario_run *s)
 {
+    for (uint32_t i = 0; i < host_count(s); i++)
+        scenario_host(s, i)->flags.scrub_interval_ms = SCRUB_MS;
     scenario_start(s);
     scenario_put(s, scenario_leader(s), "key", "value");
     for (uint32_t i = 0; i < host_count(s); i++) {
@@ -86,6 +89,11 @@ static uint32_t expect_intact_majority(struct scenario_run *s)
     return damaged;
 }
 
+static bool is_repaired(struct scenario_run *s)
+{
+    return sim_check_is_repaired(s->sim);
+}
+
 static void plan_run(struct scenario_run *s, const struct sim_plan *plan)
 {
     if (scenario_has_failed(s))
@@ -98,9 +106,8 @@ static void plan_run(struct scenario_run *s, const struct sim_plan *plan)
     }
     sim_nemesis_free(nemesis);
     scenario_expect(s, damaged > 0, "the budget allowed no damage at all");
-    if (!scenario_has_failed(s))
-        sim_check_find_damage(s->sim);
     scenario_heal(s);
+    scenario_step_until(s, DOWN_US, is_repaired, "the damage was not repaired");
 }
 
 /* ---- scenarios ---- */
