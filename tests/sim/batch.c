@@ -11,20 +11,9 @@
 
 #include "base/assert.h"
 #include "tests/sim/exempt.h"
+#include "tests/sim/mix.h"
 
 enum { RUN_WALL_S_MAX = 600 }; /* a run that takes longer is considered hung */
-
-/* The profiles and cluster sizes for --mix. */
-static const struct {
-    const char *profile;
-    uint32_t node_count;
-} mix[] = {
-    { "default", 3 }, { "crash", 3 },    { "members", 3 }, { "net", 3 },      { "disk", 3 },
-    { "repair", 3 },  { "snapshot", 3 }, { "default", 5 }, { "crash", 5 },    { "members", 5 },
-    { "wan", 3 },     { "damage", 3 },   { "zones", 5 },   { "snapshot", 5 }, { "members", 3 },
-    { "net", 5 },     { "repair", 5 },   { "disk", 5 },    { "default", 7 },  { "damage", 5 },
-    { "zones", 7 },   { "none", 3 },     { "sites", 2 },   { "sites", 4 },
-};
 
 struct slot {
     pid_t pid; /* 0: idle */
@@ -57,6 +46,11 @@ void batch_print_command(const struct run_options *o, FILE *to)
 {
     fprintf(to, "make sim SEED=%" PRIu64 " NODES=%u PROFILE=%s SECONDS=%u", o->seed, o->node_count,
             o->profile->name, o->seconds);
+    fprintf(to, " RATE=%u THINK=%u", o->fault_percent, o->think_ms);
+    if (o->checks_majority)
+        fprintf(to, " MAJORITY=1");
+    if (o->steps > 0)
+        fprintf(to, " STEPS=%" PRIu64, o->steps);
     if (o->client_count != RUN_CLIENTS)
         fprintf(to, " CLIENTS=%u", o->client_count);
     if (o->left_out_count > 0)
@@ -128,11 +122,7 @@ static void slot_begin(struct batch *m, struct slot *slot)
 {
     slot->options = m->options->run;
     slot->options.seed = m->seed_next++;
-    if (m->options->is_mixed) {
-        size_t i = slot->options.seed % (sizeof mix / sizeof mix[0]);
-        slot->options.profile = sim_profile_find(mix[i].profile);
-        slot->options.node_count = mix[i].node_count;
-    }
+    mix_draw(&slot->options, m->options->is_mixed);
     slot->pid = run_begin(&slot->options, false, slot->result);
 }
 

@@ -19,6 +19,7 @@ static const char *const texts[EXEMPT_KINDS] = {
     [EXEMPT_LEASE_UNREADABLE] = "leases: an expiry was not checked, because no view was free",
     [EXEMPT_LIVENESS_FAILOVER] =
         "liveness: the first region was not checked before an unplanned failover",
+    [EXEMPT_LOAD_REDUCED] = "liveness: the clients slowed down for a member with tiny limits",
     [EXEMPT_MEMBER_EXCUSED] =
         "liveness: a member that awaits replacement or removal did not have to serve",
     [EXEMPT_MAJORITY_TOO_FEW] = "L1: skipped, because too few voters were intact",

@@ -100,8 +100,9 @@ struct sim_profile {
 const struct sim_profile *sim_profile_find(const char *name);
 void sim_profiles_print(FILE *to);
 
-void sim_plan_make(struct sim_plan *plan, const struct sim_profile *profile, uint64_t seed,
-                   uint32_t node_count, uint64_t from_us, uint64_t to_us);
+/* `percent` scales the profile's fault rate. */
+void sim_plan_make(struct sim_plan *plan, const struct sim_profile *profile, uint32_t percent,
+                   uint64_t seed, uint32_t node_count, uint64_t from_us, uint64_t to_us);
 void sim_plan_print(const struct sim_plan *plan, FILE *to);
 
 struct sim_nemesis;

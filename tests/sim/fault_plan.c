@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "base/number.h"
 #include "tests/sim/fault.h"
 
 enum { MS = 1000 };
@@ -357,8 +358,8 @@ static uint32_t nodes_pick(const struct kind_rule *rule, struct prng *rng, uint3
     return nodes;
 }
 
-static void fault_make(struct sim_fault *f, const struct sim_profile *profile, uint64_t seed,
-                       uint32_t node_count)
+static void fault_make(struct sim_fault *f, const struct sim_profile *profile, uint32_t percent,
+                       uint64_t seed, uint32_t node_count)
 {
     struct prng rng = prng_seeded(seed);
     f->kind = kind_pick(profile, &rng);
@@ -368,24 +369,28 @@ static void fault_make(struct sim_fault *f, const struct sim_profile *profile, u
     f->nodes = nodes_pick(rule, &rng, node_count);
     if (profile->has_witness && rule->nodes == RULE_MINORITY)
         f->nodes = (prng_below(&rng, 2) ? 0x55u : 0xaau) & ((1u << node_count) - 1);
+    /* If faults were more frequent but just as long, the cluster would hardly ever have a quorum.
+     */
+    if (percent > 100 && prng_below(&rng, 4) > 0)
+        f->for_us = max_u64(f->for_us * 100 / percent, rule->for_ms_min * MS);
 }
 
-void sim_plan_make(struct sim_plan *plan, const struct sim_profile *profile, uint64_t seed,
-                   uint32_t node_count, uint64_t from_us, uint64_t to_us)
+void sim_plan_make(struct sim_plan *plan, const struct sim_profile *profile, uint32_t percent,
+                   uint64_t seed, uint32_t node_count, uint64_t from_us, uint64_t to_us)
 {
     *plan = (struct sim_plan){ 0 };
-    if (profile->faults_per_minute == 0)
+    if (profile->faults_per_minute == 0 || percent == 0)
         return;
     uint64_t base = checksum_u64(seed, SIM_RNG_PLAN);
     struct prng when = prng_seeded(base);
-    uint64_t gap_us = 60000000 / profile->faults_per_minute;
+    uint64_t gap_us = UINT64_C(60000000) * 100 / percent / profile->faults_per_minute;
     uint64_t at_us = from_us;
     while (plan->count < SIM_FAULTS_MAX) {
         at_us += prng_below(&when, 2 * gap_us);
         if (at_us >= to_us)
             return;
         struct sim_fault *f = &plan->faults[plan->count++];
-        fault_make(f, profile, checksum_u64(base, plan->count), node_count);
+        fault_make(f, profile, percent, checksum_u64(base, plan->count), node_count);
         f->at_us = at_us;
         if (f->for_us > to_us - at_us)
             f->for_us = to_us - at_us;

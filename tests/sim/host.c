@@ -270,11 +270,24 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
 }
 
 /* Returns the default sizes, but with an LMDB map that is small enough for valgrind. */
-static struct daemon_sizes sizes_default(void)
+static struct daemon_sizes sizes_default(const struct sim_options *o)
 {
     struct daemon_sizes sizes = daemon_sizes_default();
     sizes.map_bytes = MAP_BYTES;
+    if (o->segment_bytes != 0)
+        sizes.journal_segment_bytes = o->segment_bytes;
     return sizes;
+}
+
+void sim_host_use_real_limits(struct sim_host *h)
+{
+    ASSERT(!h->proc);
+    const struct daemon_sizes real = daemon_sizes_default();
+    h->slices = real.slices;
+    h->memtable_bytes_max = real.memtable_bytes_max;
+    h->dirty_bytes_max = real.store_dirty_bytes_max;
+    h->snapshot_bytes_per_s = real.snapshot_bytes_per_s;
+    h->snapshot_chunk_bytes = real.snapshot_chunk_bytes;
 }
 
 static bool is_gone(void *owner)
@@ -481,7 +494,7 @@ bool sim_host_start(struct sim_host *h)
         .flags = &h->flags,
         .store_path = h->store_path,
         .encryption = sim_host_encryption(h),
-        .sizes = h->sim->options.uses_defaults ? sizes_default() : sizes_small(h),
+        .sizes = h->sim->options.uses_defaults ? sizes_default(&h->sim->options) : sizes_small(h),
         .disk_space = h->disk_space_bytes != 0 ? disk_space : NULL,
         .open_repository = fake_witness_open_any,
         .send_request = sim_join_request,

@@ -141,6 +141,10 @@ void sim_host_flags_parse(struct sim_host *h, const char *const *more);
  * no process. */
 void sim_host_flags_override(struct sim_host *h, const char *const *flags);
 
+/* Gives the host the production limits for deletes, flushes and snapshots. With the usual tiny
+ * ones, deletes pause and every few writes wait for a flush. The host must have no process. */
+void sim_host_use_real_limits(struct sim_host *h);
+
 /* Starts the daemon. Returns false on failure, with the reason in exit_text. */
 bool sim_host_start(struct sim_host *h);
 void sim_host_start_later(struct sim_host *h, uint64_t after_us);

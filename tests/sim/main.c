@@ -11,6 +11,7 @@
 #include "tests/sim/exempt.h"
 #include "tests/sim/measure.h"
 #include "tests/sim/minimise.h"
+#include "tests/sim/mix.h"
 #include "tests/sim/scenario.h"
 
 enum { EXIT_GOOD, EXIT_BAD, EXIT_USAGE };
@@ -31,6 +32,8 @@ enum flag_id {
     FLAG_PROFILE,
     FLAG_CLIENTS,
     FLAG_THINK,
+    FLAG_RATE,
+    FLAG_MAJORITY,
     FLAG_WITHOUT,
     FLAG_TRACE,
     FLAG_LOG,
@@ -53,6 +56,8 @@ static const struct option flags[] = {
     { "profile", required_argument, NULL, FLAG_PROFILE },
     { "clients", required_argument, NULL, FLAG_CLIENTS },
     { "think-ms", required_argument, NULL, FLAG_THINK },
+    { "fault-rate", required_argument, NULL, FLAG_RATE },
+    { "majority", no_argument, NULL, FLAG_MAJORITY },
     { "without-fault", required_argument, NULL, FLAG_WITHOUT },
     { "trace", no_argument, NULL, FLAG_TRACE },
     { "log", no_argument, NULL, FLAG_LOG },
@@ -70,11 +75,12 @@ static const struct option flags[] = {
 static int usage(void)
 {
     fputs("holdfast-sim --seed N [--trace] [--plan] [--log] [--history FILE] [--minimise]\n"
-          "             [--without-fault N,N]\n"
+          "             [--without-fault N,N] [--mix]\n"
           "holdfast-sim --seeds A-B [--jobs N] [--mix] [--first]\n"
           "holdfast-sim --minutes N [--jobs N] [--mix] [--report FILE]\n"
-          "  with [--nodes 3] [--seconds 30] [--steps N] [--profile default] [--clients 8]\n"
-          "       [--think-ms 100]\n"
+          "  with [--nodes 3] [--steps N] [--profile default] [--clients 8] [--majority]\n"
+          "  and, instead of what the seed draws, [--seconds N] [--fault-rate PERCENT] [--think-ms "
+          "N]\n"
           "holdfast-sim --scenario NAME|all|list [SEED|A-B [--trace] [--log]]\n"
           "holdfast-sim --measure failover [RUNS | LOSS SEED] | speed\n"
           "profiles:\n",
@@ -155,6 +161,11 @@ static bool parse_flag(struct command *c, enum flag_id flag, const char *text)
         return parse_u32(text, 0, 4096, &run->client_count);
     case FLAG_THINK:
         return parse_u32(text, 0, 1000000, &run->think_ms);
+    case FLAG_RATE:
+        return parse_u32(text, 0, 10000, &run->fault_percent);
+    case FLAG_MAJORITY:
+        run->checks_majority = true;
+        return true;
     case FLAG_WITHOUT:
         return parse_without(text, run);
     case FLAG_TRACE:
@@ -193,6 +204,8 @@ static bool parse_flag(struct command *c, enum flag_id flag, const char *text)
 
 static int run_one(const struct run_options *o)
 {
+    batch_print_command(o, stdout);
+    fflush(stdout);
     struct timespec began, ended;
     clock_gettime(CLOCK_MONOTONIC, &began);
     struct run_result r = run(o);
@@ -218,9 +231,10 @@ int main(int argc, char **argv)
     struct command c = {
         .batch = { .run = { .seed = 1,
                             .node_count = 3,
-                            .seconds = 30,
+                            .seconds = MIX_DRAWN,
                             .client_count = RUN_CLIENTS,
-                            .think_ms = 100,
+                            .think_ms = MIX_DRAWN,
+                            .fault_percent = MIX_DRAWN,
                             .profile = sim_profile_find("default") },
                    .seed_last = UINT64_MAX,
                    .jobs = 1 },
@@ -232,6 +246,8 @@ int main(int argc, char **argv)
     }
     if (optind != argc)
         return usage();
+    if (c.mode != MODE_BATCH)
+        mix_draw(&c.batch.run, c.batch.is_mixed);
     switch (c.mode) {
     case MODE_ONE:
         return run_one(&c.batch.run);

@@ -19,14 +19,15 @@ enum {
     PLACEMENT_US = 10000000,
     TRANSFER_WAIT_US = 30000000,
     LATENCY_SLACK_US = 50000,
+    WATCH_US = 60000000, /* beyond the longest gap that is allowed */
     CANARY_PAUSE_MS = 200,
 };
 
 struct checker {
     struct majority m;
     struct canaries *canaries; /* NULL: closed */
-    uint64_t began_us;
-    uint64_t gap_us_max; /* between two successes of a canary */
+    uint64_t fast_us;          /* when all members were last fast enough, or the phase began */
+    uint64_t gap_us_max;       /* between two successes of a canary */
 };
 
 /* ---- the bounds ---- */
@@ -143,16 +144,14 @@ static void check_progress(struct checker *c, uint32_t node)
 static uint64_t latency_deadline_us(const struct checker *c)
 {
     uint64_t window_us = (CANARY_WINDOW + 1) * 4 * (uint64_t)c->m.o.timing->fsync_us_max;
-    return c->began_us + (TRANSFER_WAIT_US + c->began_us) + PLACEMENT_US + c->gap_us_max +
-           window_us;
+    return c->fast_us + (TRANSFER_WAIT_US + c->fast_us) + PLACEMENT_US + c->gap_us_max + window_us;
 }
 
-/* Returns true if the member serves both kinds of request again, and at the required speed. */
-static bool check_latency(struct checker *c, uint32_t node, uint64_t since_us)
+/* Returns true if the member writes at the required speed. */
+static bool check_latency(struct checker *c, uint32_t node)
 {
     struct sim *sim = c->m.o.sim;
     struct canary_status write = canaries_status(c->canaries, node, CANARY_WRITE);
-    struct canary_status read = canaries_status(c->canaries, node, CANARY_READ);
     uint64_t limit_us = median_us_max(&c->m, node);
     if (write.median_us > limit_us && sim->now_us > latency_deadline_us(c))
         sim_fail(sim,
@@ -161,30 +160,37 @@ static bool check_latency(struct checker *c, uint32_t node, uint64_t since_us)
                  sim->hosts[node].name, write.median_us, limit_us, leader_name(sim),
                  best_leader(&c->m) + 1, c->m.nodes, c->m.o.timing->rtt_us_max,
                  c->m.o.timing->fsync_us_max, c->m.faults);
-    return write.median_us <= limit_us && write.ok_us > since_us && read.ok_us > since_us;
+    return write.median_us <= limit_us;
 }
 
-/* Returns the outcome. The phase outlasts the timeouts that a fault may trigger, and then ends as
- * soon as all members are fast enough, since virtual time with clients is expensive. */
+static bool has_served_since(const struct checker *c, uint32_t node, uint64_t since_us)
+{
+    return canaries_status(c->canaries, node, CANARY_WRITE).ok_us > since_us &&
+           canaries_status(c->canaries, node, CANARY_READ).ok_us > since_us;
+}
+
+/* Returns the outcome. The phase ends only while every member is serving at the required speed, so
+ * an outage or slowdown that begins late is held to its bound too. */
 static const char *observe(struct checker *c)
 {
     struct sim *sim = c->m.o.sim;
-    uint64_t since_us = c->began_us + 4 * ELECTION_US;
+    uint64_t until_us = sim->now_us + c->gap_us_max + WATCH_US;
     for (bool is_done = false; !is_done && !sim->has_failed;) {
         region_turn(c->m.o.region);
         sim_run_until(sim, sim->now_us + STEP_US);
         if (exempt_if(!majority_is_quorum(sim, c->m.nodes), EXEMPT_MAJORITY_CHANGED))
             return "ended by a membership change";
-        struct sim_host *damaged = c->m.damaged;
-        if (damaged && damaged->was_repairing)
-            since_us = sim->now_us;
-        is_done = true;
+        bool is_fast = true, has_served = true;
         for (uint32_t i = 0; i < sim->options.node_count; i++) {
             if (!majority_has(&c->m, i))
                 continue;
             check_progress(c, i);
-            is_done &= check_latency(c, i, since_us);
+            is_fast &= check_latency(c, i);
+            has_served &= has_served_since(c, i, until_us);
         }
+        if (is_fast)
+            c->fast_us = sim->now_us;
+        is_done = is_fast && has_served;
     }
     return sim->has_failed ? "failed" : "served";
 }
@@ -198,13 +204,11 @@ void majority_check(const struct majority_options *options)
 {
     struct sim *sim = options->sim;
     struct checker c = { .m = { .o = *options, .rng = sim_rng(sim, SIM_RNG_MAJORITY, 0, 0) },
-                         .began_us = sim->now_us };
+                         .fast_us = sim->now_us };
     if (!majority_faults_begin(&c.m)) {
         exempt_count(EXEMPT_MAJORITY_TOO_FEW);
         return;
     }
-    for (uint32_t i = 0; i < sim->options.node_count; i++)
-        timing_raise_limits(&sim->hosts[i]);
     c.m.connected = connected_nodes(sim);
     c.gap_us_max = gap_us_max(&c.m);
     /* The pause keeps the requests from falling into step with the fsyncs. */

@@ -41,7 +41,10 @@ enum {
     KEPT_ONE_IN = 4,   /* and one in this many keeps its faults outside the majority */
     WAIT_FSYNCS = 100, /* added to each wait */
     CALL_FSYNCS = 6,   /* added to the clients' timeout */
-    MAJORITY_THINK_MS = 1000,
+    ROLLBACK_SECONDS_MIN = 20,
+    MAJORITY_SEGMENT_BYTES = 1 << 20, /* filling real ones with zeros would double the CPU time */
+    CALM_THINK_MS = 100,              /* at least, before and after the fault phase */
+    QUIET_THINK_MS = 1000,
 };
 
 struct run {
@@ -67,20 +70,16 @@ static void start_all(struct run *r)
     struct prng rng = sim_rng(r->sim, SIM_RNG_CLOCK, 0, 1);
     /* Padding compresses to nothing, so some members still have to send it as it is. */
     for (uint32_t i = 0; i < r->sim->host_count; i++)
-        r->sim->hosts[i].compress_bytes_max = (r->options->seed + i) % 2 ? 256 << 10 : 0;
+        r->sim->hosts[i].compress_bytes_max = prng_below(&rng, 2) ? 256 << 10 : 0;
     for (uint32_t i = 0; i < r->options->node_count; i++) /* spare hosts are not started */
         sim_host_start_later(&r->sim->hosts[i], prng_below(&rng, 300000));
 }
 
-/* Runs until the condition holds. Returns false on a checker failure or a timeout. Snapshots are
- * throttled only until halfway, because at the lowest rate a large one takes most of a minute. */
+/* Runs until the condition holds. Returns false on a checker failure or a timeout. */
 static bool wait_until(struct run *r, bool (*condition)(struct run *r), uint64_t for_us)
 {
     uint64_t end_us = r->sim->now_us + for_us + WAIT_FSYNCS * (uint64_t)r->timing.fsync_us_max;
-    uint64_t halfway_us = r->sim->now_us + for_us / 2;
     while (!r->sim->has_failed && !condition(r) && r->sim->now_us < end_us) {
-        for (uint32_t i = 0; r->sim->now_us >= halfway_us && i < r->sim->options.node_count; i++)
-            timing_raise_snapshot_rate(&r->sim->hosts[i]);
         region_turn(r->region);
         sim_run_until(r->sim, r->sim->now_us + STEP_US);
     }
@@ -183,6 +182,11 @@ static bool is_ended(struct run *r)
 
 /* ---- clients ---- */
 
+static uint32_t calm_think_ms(const struct run *r)
+{
+    return (uint32_t)max_u64(r->options->think_ms, CALM_THINK_MS);
+}
+
 static void clients_open(struct run *r)
 {
     const struct run_options *o = r->options;
@@ -196,7 +200,7 @@ static void clients_open(struct run *r)
     options.endpoint_count = sim->options.node_count;
     options.seed = o->seed;
     options.process_count = o->client_count;
-    options.think_max_ms = o->think_ms;
+    options.think_max_ms = calm_think_ms(r);
     options.token = sim->token;
     struct prng rng = sim_rng(sim, SIM_RNG_LOAD, 0, 0);
     if (prng_below(&rng, 4) == 0)
@@ -221,6 +225,11 @@ static void clients_pace(struct run *r, uint32_t think_ms)
     if (r->clients)
         workload_set_pace(r->clients, think_ms,
                           timeout_ms + CALL_FSYNCS * r->timing.fsync_us_max / 1000);
+}
+
+static void clients_slow_down(struct run *r)
+{
+    clients_pace(r, QUIET_THINK_MS + 2 * r->timing.fsync_us_max / 1000);
 }
 
 static uint64_t ops_done(const struct run *r)
@@ -317,11 +326,31 @@ static void timing_begin(struct run *r)
 {
     r->timing = timing_of(r->sim);
     timing_apply(r->sim, &r->timing);
-    clients_pace(r, r->options->think_ms);
+    clients_pace(r, calm_think_ms(r));
+}
+
+/* Must precede the members' start. Only a few snapshot chunks are sent per round trip, so distant
+ * members need them at full size. */
+static void limits_fit_timing(struct run *r)
+{
+    for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
+        r->sim->hosts[i].snapshot_chunk_bytes = daemon_sizes_default().snapshot_chunk_bytes;
+        if (timing_has_slow_disks(&r->timing))
+            sim_host_use_real_limits(&r->sim->hosts[i]);
+    }
+}
+
+/* The archiver takes a minute to notice a rollback, which would dominate the cost of a short run.
+ */
+static void archive_roll_back(struct run *r)
+{
+    if (r->options->seconds >= ROLLBACK_SECONDS_MIN || r->options->checks_majority)
+        fake_repository_roll_back(r->sim->fake_repository);
 }
 
 static void phase_faults(struct run *r)
 {
+    clients_pace(r, r->options->think_ms);
     r->nemesis = sim_nemesis_new(r->sim, &r->plan);
     fake_witness_set_faults(r->sim->fake_witness, true);
     uint64_t end_us = r->sim->now_us + (uint64_t)r->options->seconds * 1000000;
@@ -337,7 +366,7 @@ static void phase_faults(struct run *r)
         fake_witness_want(r->sim->fake_witness);
         fake_repository_merge(r->sim->fake_repository);
         if (was_before && r->sim->now_us >= middle_us)
-            fake_repository_roll_back(r->sim->fake_repository);
+            archive_roll_back(r);
     }
 }
 
@@ -350,28 +379,19 @@ static void faults_end(struct run *r)
     region_heal(r->region);
 }
 
-/* The simulator's journal writes are small, so a slow disk may take less than the clients send. Its
- * member could never catch up, and so gets a faster one. */
-static bool is_serving_unless_overloaded(struct run *r)
+/* Tiny limits may give a member less throughput than the clients use, so these slow down halfway.
+ * At the lowest rate, a large snapshot takes most of a minute. Production sizes get no such help.
+ */
+static bool wait_for_recovery(struct run *r, bool (*condition)(struct run *r))
 {
-    struct sim *sim = r->sim;
-    enum { BACKLOG_ENTRIES = 256, FAST_US = 10000 };
-    for (struct sim_host *h = sim->hosts; h < sim->hosts + sim->options.node_count; h++) {
-        const struct node_debug_state *node = sim_host_inspect(h);
-        if (node && !node->is_serving &&
-            raft_last_pos(node->raft).index > raft_durable_index(node->raft) + BACKLOG_ENTRIES)
-            h->fsync_us = (uint32_t)min_u64(h->fsync_us, FAST_US);
-    }
-    return is_serving(r);
-}
-
-/* Returns false if the cluster has not recovered from the fault phase, which fails the run. */
-static bool settle(struct run *r)
-{
-    faults_end(r);
-    if (!wait_until(r, is_serving_unless_overloaded, CONVERGE_US))
-        report_host_problems(r);
-    return !r->sim->has_failed;
+    const struct sim_options *o = &r->sim->options;
+    if (o->uses_defaults)
+        return wait_until(r, condition, CONVERGE_US);
+    if (wait_until(r, condition, CONVERGE_US / 2) || r->sim->has_failed)
+        return !r->sim->has_failed;
+    exempt_count(EXEMPT_LOAD_REDUCED);
+    clients_slow_down(r);
+    return wait_until(r, condition, o->is_snapshot_slow ? CONVERGE_US : CONVERGE_US / 2);
 }
 
 static bool is_caught_up(struct run *r)
@@ -385,27 +405,34 @@ static bool is_caught_up(struct run *r)
     return true;
 }
 
+/* Returns false if the cluster does not recover once all faults have ended, which fails the run. */
+static bool settle(struct run *r)
+{
+    faults_end(r);
+    clients_pace(r, calm_think_ms(r));
+    if (!wait_for_recovery(r, is_serving))
+        report_host_problems(r);
+    /* The second round covers what was written during the first. */
+    for (int round = 0; round < 2 && !r->sim->has_failed; round++) {
+        r->healed_index = sim_check_applied(r->sim);
+        if (!wait_for_recovery(r, is_caught_up))
+            sim_fail(r->sim, "liveness: a member did not catch up after the last fault");
+    }
+    return !r->sim->has_failed;
+}
+
 /* Checks L1 (majority.h). The clients slow down, since this phase may last minutes. */
 static void phase_majority(struct run *r)
 {
-    for (uint32_t i = 0; r->timing.rtt_us_max > 0 && i < r->sim->options.node_count; i++)
-        timing_raise_chunks(&r->sim->hosts[i]);
-    /* The second round covers what was written during the first. */
-    for (int round = 0; round < 2 && !r->keeps_faults && settle(r); round++) {
-        r->healed_index = sim_check_applied(r->sim);
-        if (!wait_until(r, is_caught_up, CONVERGE_US))
-            sim_fail(r->sim, "liveness: a member did not catch up after the last fault");
-    }
-    if (r->sim->has_failed)
+    if (!r->keeps_faults && !settle(r))
         return;
     timing_begin(r);
-    clients_pace(r, MAJORITY_THINK_MS + 2 * r->timing.fsync_us_max / 1000);
+    clients_slow_down(r);
     majority_check(&(struct majority_options){ .sim = r->sim,
                                                .timing = &r->timing,
                                                .nemesis = r->keeps_faults ? r->nemesis : NULL,
                                                .region = r->region,
                                                .tally = &r->tally });
-    clients_pace(r, r->options->think_ms);
 }
 
 static void phase_liveness(struct run *r)
@@ -437,7 +464,7 @@ static void phase_liveness(struct run *r)
         sim_fail(sim, "liveness: the members did not converge");
     if (!wait_until(r, are_watchers_caught_up, CONVERGE_US))
         sim_fail(sim, "liveness: a watcher did not receive all events");
-    fake_repository_roll_back(sim->fake_repository);
+    archive_roll_back(r);
     if (!wait_until(r, is_archived, 2 * CONVERGE_US))
         sim_fail(sim, "liveness: the archive did not catch up");
     if (!wait_until(r, is_followed, CONVERGE_US))
@@ -489,7 +516,7 @@ static void phase_end(struct run *r)
 void run_plan(const struct run_options *o, struct sim_plan *ret_plan)
 {
     uint64_t from_us = SIM_START_US + WARM_UP_US;
-    sim_plan_make(ret_plan, o->profile, o->seed, o->node_count, from_us,
+    sim_plan_make(ret_plan, o->profile, o->fault_percent, o->seed, o->node_count, from_us,
                   from_us + (uint64_t)o->seconds * 1000000);
     for (uint32_t i = 0; i < o->left_out_count; i++) {
         if (o->left_out[i] < ret_plan->count)
@@ -547,6 +574,7 @@ static void open_sim(struct run *r)
     uint32_t spare = o->profile->spare_count;
     if (o->node_count + spare > SIM_NODES_MAX)
         spare = SIM_NODES_MAX - o->node_count;
+    struct prng rng = prng_seeded(checksum_u64(o->seed, SIM_RNG_CLUSTER));
     run_scratch_enter();
     r->sim = sim_new(&(struct sim_options){
         .seed = o->seed,
@@ -556,18 +584,20 @@ static void open_sim(struct run *r)
         .is_snapshot_slow = o->profile->is_snapshot_slow,
         .client_host_count = 1,
         .standby_count = standbys_of(o->seed),
-        .follows_members = standbys_of(o->seed) > 0 && o->seed % 2 == 0,
+        .follows_members = standbys_of(o->seed) > 0 && prng_below(&rng, 2) == 0,
         .is_wan = o->profile->is_wan,
         .clock_drift_ppm = o->profile->drift_ppm,
         .may_archive = true,
         .scrubs = true,
+        .segment_bytes = MAJORITY_SEGMENT_BYTES,
+        .uses_defaults = o->checks_majority,
         .has_witness = o->profile->has_witness,
         .is_traced = o->is_traced,
         .is_logged = o->is_logged,
         .scratch = ".",
     });
     /* A new cluster of the next release has to raise its feature level first. */
-    sim_release_set(r->sim, o->seed / 2 % 2 == 1);
+    sim_release_set(r->sim, prng_below(&rng, 2) == 0);
     r->sim->lease_clients = lease_clients_new(r->sim);
     r->region = region_new(r->sim);
     run_plan(o, &r->plan);
@@ -584,15 +614,19 @@ struct run_result run(const struct run_options *options)
     start_all(&r);
     clients_open(&r);
     struct prng rng = sim_rng(r.sim, SIM_RNG_TIMING, 0, 1);
-    if (prng_below(&rng, TIMED_ONE_IN) == 0 && !r.region)
+    if (prng_below(&rng, TIMED_ONE_IN) == 0 && !r.region) {
         timing_begin(&r);
-    r.keeps_faults = prng_below(&rng, KEPT_ONE_IN) == 0;
+        limits_fit_timing(&r);
+    }
+    r.keeps_faults = options->checks_majority && prng_below(&rng, KEPT_ONE_IN) == 0;
     sim_run_until(r.sim, r.sim->now_us + WARM_UP_US);
     phase_faults(&r);
     enum failover_kind how = failover_kind_of(r.sim);
+    if (how > FAILOVER_SWITCH && options->checks_majority)
+        how = FAILOVER_SWITCH; /* the others would leave no majority to check */
     if (how > FAILOVER_SWITCH && exempt_if(!failover_has_data(r.sim), EXEMPT_FAILOVER_NO_DATA))
         how = FAILOVER_NONE;
-    if (!r.sim->has_failed && how <= FAILOVER_SWITCH)
+    if (!r.sim->has_failed && options->checks_majority)
         phase_majority(&r);
     if (!r.sim->has_failed && how <= FAILOVER_SWITCH)
         phase_liveness(&r);

@@ -1,10 +1,10 @@
 /* run.h: one randomized run, from a seed to a result.
  *
- * The members start, and clients send requests while faults are injected (fault.h). Next, a healthy
- * majority must serve despite permanent faults outside it (majority.h). Then all faults are
- * cleared, and the cluster must elect a leader, commit and converge within a limit of virtual time.
- * Finally the clients stop and their history is checked. All members must have the same state and
- * shut down cleanly. */
+ * The members start, and clients send requests while faults are injected (fault.h). In some runs, a
+ * healthy majority must next serve despite permanent faults outside it (majority.h). Then all
+ * faults are cleared, and the cluster must elect a leader, commit and converge within a limit of
+ * virtual time. Finally the clients stop and their history is checked. All members must have the
+ * same state and shut down cleanly. */
 #ifndef TESTS_SIM_RUN_H
 #define TESTS_SIM_RUN_H
 
@@ -21,8 +21,10 @@ struct run_options {
     uint32_t seconds; /* virtual duration of the fault phase */
     uint64_t steps;   /* end that phase after this many events; 0: no limit */
     uint32_t client_count;
-    uint32_t think_ms;
+    uint32_t think_ms;      /* the longest pause between a client's operations */
+    uint32_t fault_percent; /* of the profile's fault rate */
     const struct sim_profile *profile;
+    bool checks_majority; /* has the phase of majority.h, and production sizes */
     bool is_traced;
     bool is_logged;
     bool prints_plan;

@@ -84,6 +84,8 @@ static void set_fsync(struct scenario_run *s, uint32_t us)
 
 static void test_slowest(struct scenario_run *s)
 {
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        sim_host_use_real_limits(scenario_host(s, i));
     scenario_start(s);
     scenario_advance(s, SCENARIO_ELECTION_MS);
     uint32_t old = scenario_leader(s);

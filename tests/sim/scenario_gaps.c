@@ -64,7 +64,7 @@ static void test_slow_standby(struct scenario_run *s)
     struct region *region = region_without_faults(s);
     struct sim_host *standby = scenario_host(s, STANDBY);
     standby->fsync_us = TIMING_FSYNC_US_MAX;
-    timing_raise_limits(standby);
+    sim_host_use_real_limits(standby);
     scenario_start(s);
     int64_t revision = 0;
     for (int i = 0; i < 60; i++) {

@@ -8,7 +8,6 @@
 #include "server/node/inspect.h"
 #include "server/node/replica/config.h"
 #include "tests/sim/scenario.h"
-#include "tests/sim/timing.h"
 
 enum { CHANGE_MS_MAX = 10000 };
 
@@ -106,7 +105,7 @@ static void test_snapshot_throughput(struct scenario_run *s)
     const struct daemon_sizes real = daemon_sizes_default();
     uint64_t chunk_bytes = real.snapshot_chunk_bytes;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        timing_raise_limits(scenario_host(s, i));
+        sim_host_use_real_limits(scenario_host(s, i));
         scenario_host(s, i)->memtable_bytes_max = 1 << 20;
     }
     scenario_start(s);

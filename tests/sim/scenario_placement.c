@@ -215,11 +215,11 @@ static void put_for(struct scenario_run *s, const struct loaded_fault *f, uint64
 /* Of five members, a follower also has a slow disk. */
 static void degrade_loaded_leader(struct scenario_run *s, struct loaded_fault f)
 {
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        sim_host_use_real_limits(scenario_host(s, i));
     uint32_t old = start(s);
     uint64_t term = scenario_term(s);
     s->patience_ms = 20000;
-    for (uint32_t i = 0; i < node_count(s); i++)
-        timing_raise_limits(scenario_host(s, i));
     put_for(s, &f, 2000);
     scenario_expect(s, scenario_term(s) == term, "the load alone moved the leader");
     for (uint32_t i = 0; i < node_count(s); i++) {

@@ -8,7 +8,6 @@
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/fake_witness.h"
 #include "tests/sim/scenario.h"
-#include "tests/sim/timing.h"
 
 enum {
     MS = 1000,
@@ -61,7 +60,7 @@ static uint32_t start(struct scenario_run *s, uint32_t rtt_us)
     for (uint32_t i = 0; i < node_count(s); i++) {
         scenario_host(s, i)->flags.zone = zones[site_of(s, i)];
         scenario_host(s, i)->lease_checkpoint_ms = 300 * 1000; /* clearing one is a write */
-        timing_raise_limits(scenario_host(s, i));
+        sim_host_use_real_limits(scenario_host(s, i));
     }
     set_rtt(s, rtt_us);
     scenario_start(s);

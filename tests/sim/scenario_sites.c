@@ -172,6 +172,8 @@ static void test_member_killed(struct scenario_run *s)
 /* Members whose disks are all slow must neither fall silent nor turn to the witness. */
 static void test_slow_disks(struct scenario_run *s)
 {
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        sim_host_use_real_limits(scenario_host(s, i));
     uint32_t leader = begin(s);
     uint64_t term = scenario_term(s);
     struct timing slowest = timing_slowest();
@@ -188,6 +190,8 @@ static void test_slow_disks(struct scenario_run *s)
 /* The returning member's disk is faster, but it cannot lead before it has its snapshot. */
 static void test_slow_leader_alone(struct scenario_run *s)
 {
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        sim_host_use_real_limits(scenario_host(s, i));
     uint32_t lost = begin(s) ^ 1;
     site_power_off(s, lost);
     uint32_t leader = expect_continues(s, lost + 1, SITE_LOST_MS);
@@ -196,7 +200,6 @@ static void test_slow_leader_alone(struct scenario_run *s)
         return;
     uint64_t term = scenario_term(s);
     scenario_advance(s, LONG_MS); /* for its flushes */
-    timing_raise_limits(scenario_host(s, leader));
     scenario_host(s, leader)->fsync_us = 1500000;
     sim_host_node(scenario_host(s, leader))->options.snapshot_bytes_per_s = 512 << 10;
     site_start(s, lost);

@@ -43,6 +43,8 @@ enum sim_rng {
     SIM_RNG_KERNEL,          /* what getrandom returns */
     SIM_RNG_TIMING,          /* round-trip and fsync times */
     SIM_RNG_MAJORITY,        /* the healthy majority, and the faults outside it */
+    SIM_RNG_MIX,             /* the options that the command line leaves open */
+    SIM_RNG_CLUSTER,         /* the release, and what the standbys follow */
 };
 
 struct sim_options {
@@ -66,6 +68,7 @@ struct sim_options {
     bool has_witness;         /* all nodes have --witness */
     bool scrubs;              /* every few seconds */
     bool uses_defaults;       /* use the default sizes, and no disk encryption */
+    uint32_t segment_bytes;   /* of the journal, with uses_defaults; 0: the default */
 };
 
 struct sim_check;

@@ -1,14 +1,10 @@
 #include "tests/sim/timing.h"
 
 #include "base/number.h"
-#include "server/node/replica/snapshot_receive.h"
-#include "server/node/replica/state.h"
-#include "storage/store/write.h"
 #include "tests/sim/host.h"
 
 enum {
     US_MIN = 100,
-    MEMTABLE_BYTES = 4 << 20,
     SSD_US_MAX = 10000, /* half of the seeds have disks that leave the links as the bottleneck */
     SPREAD = 32,        /* between the fastest and the slowest, where they are unequal */
     JITTER_PARTS = 20   /* of a link's latency */
@@ -64,48 +60,9 @@ struct timing timing_of(const struct sim *sim)
     return t;
 }
 
-void timing_raise_chunks(struct sim_host *h)
+bool timing_has_slow_disks(const struct timing *t)
 {
-    h->snapshot_chunk_bytes = daemon_sizes_default().snapshot_chunk_bytes;
-    if (sim_host_inspect(h))
-        sim_host_node(h)->options.snapshot_chunk_bytes = h->snapshot_chunk_bytes;
-}
-
-void timing_raise_snapshot_rate(struct sim_host *h)
-{
-    h->snapshot_bytes_per_s = daemon_sizes_default().snapshot_bytes_per_s;
-    if (sim_host_inspect(h))
-        sim_host_node(h)->options.snapshot_bytes_per_s = h->snapshot_bytes_per_s;
-}
-
-/* An incoming snapshot keeps the limits that it began with, and would take a hundred fsyncs. */
-static void snapshot_restart(struct sim_host *h)
-{
-    struct node *node = sim_host_node(h);
-    struct sim_proc *before = sim_proc_enter(h->proc);
-    if (node->options.memtable_bytes_max != MEMTABLE_BYTES &&
-        node_snapshot_receive_chunks(node) > 0)
-        node_snapshot_receive_end(node, false);
-    sim_proc_enter(before);
-}
-
-void timing_raise_limits(struct sim_host *h)
-{
-    const struct daemon_sizes real = daemon_sizes_default();
-    h->slices = (struct keyspace_slices)KEYSPACE_SLICES_DEFAULT;
-    h->memtable_bytes_max = MEMTABLE_BYTES;
-    timing_raise_snapshot_rate(h);
-    timing_raise_chunks(h);
-    h->dirty_bytes_max = real.store_dirty_bytes_max;
-    if (!sim_host_inspect(h))
-        return;
-    snapshot_restart(h);
-    sim_host_node(h)->options.memtable_bytes_max = MEMTABLE_BYTES;
-    sim_host_node(h)->options.store_dirty_bytes_max = h->dirty_bytes_max;
-    if (sim_host_node(h)->store)
-        sim_host_node(h)->store->dirty_bytes_max = h->dirty_bytes_max;
-    sim_host_node(h)->options.slices = h->slices;
-    keyspace_set_slices(sim_host_node(h)->keyspace, &h->slices);
+    return t->fsync_us_max > SSD_US_MAX;
 }
 
 struct timing timing_slowest(void)
@@ -125,8 +82,6 @@ void timing_apply(struct sim *sim, const struct timing *t)
                    t->fsync_us_max);
     for (uint32_t a = 0; a < sim->options.node_count; a++) {
         sim->hosts[a].fsync_us = t->fsync_us[a];
-        if (t->fsync_us[a] > SSD_US_MAX)
-            timing_raise_limits(&sim->hosts[a]);
         for (uint32_t b = 0; b < sim->options.node_count; b++) {
             struct sim_link *l = sim_net_link(&sim->net, a, b);
             if (a == b)

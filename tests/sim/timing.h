@@ -24,17 +24,8 @@ struct timing timing_slowest(void); /* every link and disk at its maximum */
 /* Affects the packets and writes that begin from now on. */
 void timing_apply(struct sim *sim, const struct timing *t);
 
-/* Gives the host realistic limits for deletes, flushes and snapshots, from now on. With the tiny
- * ones of host.c, deletes pause and every few writes wait for a flush, so a light load is already
- * overload. timing_apply does this for hosts with slow disks. */
-struct sim_host;
-void timing_raise_limits(struct sim_host *h);
-
-/* The same for snapshot chunks alone, of which only a few are sent per round trip. */
-void timing_raise_chunks(struct sim_host *h);
-
-/* The same for the rate limit of snapshots, including those that are being sent. */
-void timing_raise_snapshot_rate(struct sim_host *h);
+/* Whether the tiny limits of host.c would turn a light load into overload. */
+bool timing_has_slow_disks(const struct timing *t);
 
 /* Draws from low to high, with about the same probability for each doubling. `low` > 0. */
 uint32_t timing_log_uniform(struct prng *rng, uint32_t low, uint32_t high);

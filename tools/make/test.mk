@@ -171,16 +171,20 @@ e2e: have-e2e ## end-to-end tests: all, or T=test_watch.py, or T=test_watch.py::
 	+@$(BUILD) e2e-bin
 	@$(PYTEST) tests/e2e/$(T)
 
+# The seed draws SECONDS= (of faults), RATE= (of faults, in percent) and THINK= (in ms) unless they
+# are given. MAJORITY=1 adds the check of the healthy majority.
 # STEPS= limits the run by events instead of SECONDS=. CLIENTS= sets the number of clients,
 # WITHOUT= lists faults to leave out, MINIMISE=1 shortens a failing run, and HISTORY=FILE records
 # the clients' operations for holdfast-check. LOG=1 prints the members' logs.
 sim: SEED    := 1
 sim: NODES   := 3
 sim: PROFILE := default
-sim: SECONDS := 30
+sim: SECONDS :=
 sim: ## one simulator run: SEED=1 NODES=3 PROFILE=default; TRACE=1 prints its events
 	+@$(BUILD) sim-bin
-	@$(B)/holdfast-sim --seed $(SEED) --nodes $(NODES) --profile $(PROFILE) --seconds $(SECONDS) \
+	@$(B)/holdfast-sim --seed $(SEED) --nodes $(NODES) --profile $(PROFILE) \
+		$(if $(SECONDS),--seconds $(SECONDS)) $(if $(RATE),--fault-rate $(RATE)) \
+		$(if $(THINK),--think-ms $(THINK)) $(if $(MAJORITY),--majority) \
 		$(if $(STEPS),--steps $(STEPS)) $(if $(CLIENTS),--clients $(CLIENTS)) \
 		$(if $(WITHOUT),--without-fault $(WITHOUT)) $(if $(TRACE),--trace --plan) \
 		$(if $(LOG),--log) $(if $(MINIMISE),--minimise) $(if $(HISTORY),--history $(HISTORY))

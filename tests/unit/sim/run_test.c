@@ -15,6 +15,7 @@ static struct run_options options_of(uint64_t seed, const char *profile)
                                  .seconds = 10,
                                  .client_count = 4,
                                  .think_ms = 100,
+                                 .fault_percent = 100,
                                  .profile = sim_profile_find(profile) };
 }
 
