@@ -87,7 +87,8 @@ struct sim_profile {
     const char *about;
     bool has_operator; /* operator/random.h runs it, and the other fields are unused */
     bool is_wan;
-    bool has_witness; /* a zone is then a site: the nodes with odd or with even numbers */
+    bool has_lease_keys; /* in every run */
+    bool has_witness;    /* a zone is then a site: the nodes with odd or with even numbers */
     uint32_t faults_per_minute;
     uint32_t drift_ppm;
     uint32_t spare_count; /* hosts for members that are added later */

@@ -13,7 +13,7 @@ static const struct {
     { "repair", 3 },  { "snapshot", 3 }, { "default", 5 }, { "crash", 5 },    { "members", 5 },
     { "wan", 3 },     { "damage", 3 },   { "zones", 5 },   { "snapshot", 5 }, { "members", 3 },
     { "net", 5 },     { "repair", 5 },   { "disk", 5 },    { "default", 7 },  { "damage", 5 },
-    { "zones", 7 },   { "none", 3 },     { "sites", 2 },   { "sites", 4 },    { "default", 1 },
+    { "zones", 7 },   { "leader", 3 },   { "sites", 2 },   { "sites", 4 },    { "default", 1 },
     { "crash", 1 },   { "disk", 1 },
 };
 

@@ -599,6 +599,8 @@ static void open_sim(struct run *r)
     /* A new cluster of the next release has to raise its feature level first. */
     sim_release_set(r->sim, prng_below(&rng, 2) == 0);
     r->sim->lease_clients = lease_clients_new(r->sim);
+    if (o->profile->has_lease_keys)
+        lease_clients_attach_keys(r->sim->lease_clients);
     r->region = region_new(r->sim);
     run_plan(o, &r->plan);
     if (o->prints_plan)

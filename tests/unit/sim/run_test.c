@@ -107,8 +107,10 @@ Test(run, omitting_a_fault_keeps_the_others)
 
 Test(run, slow_every_profile_runs)
 {
-    static const char *const names[] = { "none", "default", "crash",  "net",      "disk", "damage",
-                                         "wan",  "members", "repair", "snapshot", "zones" };
+    static const char *const names[] = {
+        "none", "default", "crash",  "net",      "disk",  "damage",
+        "wan",  "members", "repair", "snapshot", "zones", "leader"
+    };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         struct run_options options = options_of(100 + i, names[i]);
         cr_assert(run(&options).is_good, "%s", names[i]);
