@@ -115,6 +115,23 @@ static void check_commit_rule(struct sim_host *h, const struct node_debug_state 
                  h->name, node->status.term, commit, raft_term_at(node->raft, commit));
 }
 
+/* I11. Responses to earlier heartbeats say nothing about who leads now. Relying on them gives a
+ * stale read only if a successor commits within one heartbeat interval, so this too is checked
+ * directly. */
+static void check_read_rounds(struct sim_host *h, const struct raft *r)
+{
+    struct node_view *before = &h->sim->check->nodes[h->index];
+    bool was_leader = before->is_known && before->role == RAFT_LEADER && before->term == r->term;
+    for (uint32_t i = 0; was_leader && i < r->read_count; i++) {
+        const struct raft_read *read = &r->reads[i];
+        if (read->member == r->options.id && read->seq > before->read_seq &&
+            read->round <= before->round)
+            sim_fail(h->sim, "a read at %s relies on heartbeats from before its arrival", h->name);
+    }
+    before->read_seq = r->read_seq_last;
+    before->round = r->round;
+}
+
 static void check_leader(struct sim_host *h, const struct node_debug_state *node)
 {
     struct sim_check *check = h->sim->check;
@@ -122,6 +139,7 @@ static void check_leader(struct sim_host *h, const struct node_debug_state *node
     uintptr_t known = (uintptr_t)map_get(&check->leaders, term);
     check_acknowledged(h, node);
     check_commit_rule(h, node);
+    check_read_rounds(h, node->raft);
     if (known == 0) {
         ASSERT(map_put(&check->leaders, term, (void *)((uintptr_t)h->index + 1)));
         check_completeness(h, node);

@@ -6,7 +6,8 @@
  * - The entry applied at an index, and the resulting state, are the same everywhere (log matching,
  *   state machine safety, I5).
  * - A new leader has the whole log (leader completeness), so no acknowledged write is lost.
- * - A leader advances its commit index only to entries of its own term.
+ * - A leader advances its commit index only to entries of its own term, and confirms a read only
+ *   with heartbeats that it sent after the read arrived (I11).
  * - The commit index, applied index and revision never decrease while a process runs.
  * - The store never has more than the journal, and only a member's routine commands are applied
  *   before the journal has them (I3).

@@ -40,6 +40,8 @@ struct node_view {
     uint64_t commit;
     uint64_t applied;
     int64_t revision;
+    uint64_t read_seq; /* as the leader: of its newest read */
+    uint64_t round;    /* and of its newest heartbeats */
     uint32_t turns;
 };
 
