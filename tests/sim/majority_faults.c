@@ -9,6 +9,8 @@
 
 enum {
     HUNG_US = 2000000000, /* longer than any phase */
+    SHUTDOWN_US_MAX = 120000000,
+    STEP_US = 50000,
     BUSY_US_MAX = 100000,
     SLOW_LINK_US_MAX = 300000,
     LOSS_PPM_MAX = 300000,
@@ -197,15 +199,24 @@ static bool may_damage(const struct majority *m)
     return voters >= 3 && !sim->options.has_witness;
 }
 
+/* With production sizes, the rows are still in the memtable until a clean shutdown flushes them. */
 static void store_damage(struct majority *m)
 {
+    struct sim *sim = m->o.sim;
     struct sim_host *h = member_pick(m);
-    sim_host_kill(h);
+    uint64_t end_us = sim->now_us + SHUTDOWN_US_MAX;
+    sim_host_terminate(h);
+    while (h->proc && !sim->has_failed && sim->now_us < end_us)
+        sim_run_until(sim, sim->now_us + STEP_US);
     if (h->proc)
-        return; /* the process is already exiting */
+        sim_fail(sim, "%s did not exit after SIGTERM", h->name);
+    if (sim->has_failed || !h->is_used)
+        return;
     fault_damage_row(h, 0, &m->rng);
     IGNORE(sim_host_start(h), "a failed start is retried or fails the run");
     m->damaged = h;
+    if (h->damage == DAMAGE_NONE)
+        return; /* no client has written a key */
     note(m, h->name, "has a damaged store");
     tally_add(m->o.tally, "majority: a member has a damaged store");
 }
@@ -215,6 +226,8 @@ static void faults_draw(struct majority *m, const struct sim_host *leader)
     struct sim *sim = m->o.sim;
     bool damages = prng_below(&m->rng, 8) == 0 && may_damage(m);
     note(m, leader ? leader->name : "nobody", "led");
+    if (damages)
+        store_damage(m);
     for (uint32_t i = 0; i < sim->options.node_count; i++) {
         struct sim_host *h = &sim->hosts[i];
         if (majority_has(m, i) || !h->is_used)
@@ -229,8 +242,6 @@ static void faults_draw(struct majority *m, const struct sim_host *leader)
             tally_add(m->o.tally, "majority: the leader %s", outside_names[kind]);
         outside_begin(m, h, kind);
     }
-    if (damages)
-        store_damage(m);
 }
 
 static void faults_keep(struct majority *m, uint32_t faulty)
