@@ -58,7 +58,7 @@ def test_it_exports_only_the_documented_names_and_leaves_the_process_alone(insta
     def symbols(which):
         table, name = nm.split()
         listed = run(["nm", table, which, installed / "lib" / name]).stdout.decode()
-        return set(re.findall(r" \w ([^@\s]+)", listed))
+        return set(re.findall(r" \w (?!__ubsan_)([^@\s]+)", listed))
 
     declared = set(re.findall(r"(holdfast_\w+)\(", (installed / "include/holdfast.h").read_text()))
     assert symbols("--defined-only") == declared
