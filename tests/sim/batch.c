@@ -24,7 +24,6 @@ struct slot {
 struct batch {
     const struct batch_options *options;
     struct slot slots[BATCH_JOBS_MAX];
-    FILE *report;
     double began_s;
     uint64_t seed_next;
     uint64_t good;
@@ -139,15 +138,12 @@ static void slot_end(struct batch *m, struct slot *slot, int status)
         return;
     }
     m->bad++;
-    FILE *both[] = { stdout, m->report };
-    for (int i = 0; i < 2 && both[i]; i++) {
-        if (WIFSIGNALED(status))
-            fprintf(both[i], "FAILED, signal %d: ", WTERMSIG(status));
-        else
-            fprintf(both[i], "FAILED: ");
-        batch_print_command(&slot->options, both[i]);
-        fflush(both[i]);
-    }
+    if (WIFSIGNALED(status))
+        printf("FAILED, signal %d: ", WTERMSIG(status));
+    else
+        printf("FAILED: ");
+    batch_print_command(&slot->options, stdout);
+    fflush(stdout);
 }
 
 static void wait_for_one(struct batch *m)
@@ -187,8 +183,6 @@ uint64_t batch_run(const struct batch_options *options)
 {
     ASSERT(options->jobs > 0 && options->jobs <= BATCH_JOBS_MAX);
     struct batch m = { .options = options, .began_s = wall_s(), .seed_next = options->seed_first };
-    if (options->report_path)
-        m.report = fopen(options->report_path, "w");
     for (uint32_t i = 0; i < options->jobs; i++)
         m.slots[i].result = shared_new();
     while (!is_over(&m) || any_runs(&m)) {
@@ -199,10 +193,6 @@ uint64_t batch_run(const struct batch_options *options)
         wait_for_one(&m);
     }
     print_summary(&m, stdout);
-    if (m.report) {
-        print_summary(&m, m.report);
-        fclose(m.report);
-    }
     for (uint32_t i = 0; i < options->jobs; i++)
         munmap(m.slots[i].result, sizeof(struct run_result));
     return m.bad;

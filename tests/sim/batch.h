@@ -14,12 +14,11 @@ enum { BATCH_JOBS_MAX = 64 };
 struct batch_options {
     struct run_options run; /* shared by all runs, except for the seed and its draws (mix.h) */
     uint64_t seed_first;
-    uint64_t seed_last;      /* UINT64_MAX: until the time limit */
-    uint32_t minutes;        /* of wall time; 0: no limit */
-    uint32_t jobs;           /* concurrent runs */
-    bool is_mixed;           /* draw the profile and cluster size too */
-    bool stops_on_failure;   /* start no more seeds after a failure */
-    const char *report_path; /* NULL: only stdout */
+    uint64_t seed_last;    /* UINT64_MAX: until the time limit */
+    uint32_t minutes;      /* of wall time; 0: no limit */
+    uint32_t jobs;         /* concurrent runs */
+    bool is_mixed;         /* draw the profile and cluster size too */
+    bool stops_on_failure; /* start no more seeds after a failure */
 };
 
 /* Returns the number of failed runs. */

@@ -43,7 +43,6 @@ enum flag_id {
     FLAG_MIX,
     FLAG_FIRST,
     FLAG_MINUTES,
-    FLAG_REPORT,
     FLAG_HISTORY,
 };
 
@@ -67,7 +66,6 @@ static const struct option flags[] = {
     { "mix", no_argument, NULL, FLAG_MIX },
     { "first", no_argument, NULL, FLAG_FIRST },
     { "minutes", required_argument, NULL, FLAG_MINUTES },
-    { "report", required_argument, NULL, FLAG_REPORT },
     { "history", required_argument, NULL, FLAG_HISTORY },
     { NULL, 0, NULL, 0 },
 };
@@ -77,7 +75,7 @@ static int usage(void)
     fputs("holdfast-sim --seed N [--trace] [--plan] [--log] [--history FILE] [--minimise]\n"
           "             [--without-fault N,N] [--mix]\n"
           "holdfast-sim --seeds A-B [--jobs N] [--mix] [--first]\n"
-          "holdfast-sim --minutes N [--jobs N] [--mix] [--report FILE]\n"
+          "holdfast-sim --minutes N [--jobs N] [--mix]\n"
           "  with [--nodes 3] [--steps N] [--profile default] [--clients 8] [--majority]\n"
           "  and, instead of what the seed draws, [--seconds N] [--fault-rate PERCENT] [--think-ms "
           "N]\n"
@@ -192,9 +190,6 @@ static bool parse_flag(struct command *c, enum flag_id flag, const char *text)
         c->mode = MODE_BATCH;
         c->batch.seed_first = seed_unused();
         return parse_u32(text, 1, 100000, &c->batch.minutes);
-    case FLAG_REPORT:
-        c->batch.report_path = text;
-        return true;
     case FLAG_HISTORY:
         run->history_path = text;
         return true;
