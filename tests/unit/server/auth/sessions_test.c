@@ -243,7 +243,7 @@ Test(sessions, a_jwt_is_verified_once_whether_it_is_valid_or_forged)
     jwt_close(jwt);
 }
 
-Test(sessions, a_flood_of_logins_evicts_only_that_users_tokens)
+Test(sessions, slow_a_flood_of_logins_evicts_only_that_users_tokens)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     char flood[TOKEN_TEXT_BYTES_MAX];

@@ -348,7 +348,7 @@ Test(incident, slow_measure)
     measure(SEEDS);
 }
 
-Test(incident, bursts_larger_than_the_window_and_a_step, .fini = world_close)
+Test(incident, slow_bursts_larger_than_the_window_and_a_step, .fini = world_close)
 {
     const struct trial t = { .prefix = "big/", .keys = 250000, .percent = 100, .from = NUMBER };
     world_open(&t, 1);

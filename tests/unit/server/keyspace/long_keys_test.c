@@ -200,7 +200,7 @@ static void assert_cap(bool is_reached)
 }
 
 /* I5: the outcome does not depend on what a member has flushed or removed so far. */
-Test(long_keys, key_bytes_per_transaction_are_capped)
+Test(long_keys, slow_key_bytes_per_transaction_are_capped)
 {
     put_long_keys(1, 0);
     assert_cap(true);

@@ -90,7 +90,7 @@ Test(node_record, golden_checksum_and_round_trip)
     cr_assert_arr_eq(&got, &full, sizeof full);
 }
 
-Test(node_record, a_flipped_bit_in_one_copy_is_survived_and_in_both_detected)
+Test(node_record, slow_a_flipped_bit_in_one_copy_is_survived_and_in_both_detected)
 {
     uint8_t bytes[COPY_BYTES];
     cr_assert_eq(save(&full), 0);

@@ -135,7 +135,7 @@ static bool crash_at(const struct switch_case *c, uint64_t nth, uint64_t seed)
     return has_crashed;
 }
 
-Test(lifecycle_switch, survives_a_crash_at_every_call)
+Test(lifecycle_switch, slow_survives_a_crash_at_every_call)
 {
     static const struct switch_case cases[] = {
         { STATE_MEMBER, EVENT_YIELDED, true },  { STATE_MEMBER, EVENT_REMOVED, true },

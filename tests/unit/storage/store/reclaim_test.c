@@ -357,7 +357,7 @@ static void expect_all_repacked(long page_bytes)
         expect_repacked(&patterns[i], page_bytes);
 }
 
-Test(store_reclaim, sparse_leaves_are_repacked_with_4_kib_pages)
+Test(store_reclaim, slow_sparse_leaves_are_repacked_with_4_kib_pages)
 {
     expect_all_repacked(4 << 10);
 }

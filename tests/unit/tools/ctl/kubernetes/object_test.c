@@ -97,7 +97,7 @@ static enum object_format damaged_read(struct slice value, size_t size, size_t a
     return format;
 }
 
-Test(kubernetes, damaged_values_are_read_within_bounds)
+Test(kubernetes, slow_damaged_values_are_read_within_bounds)
 {
     const struct slice values[] = { BYTES(SECRET), BYTES(WIDGET) };
     for (size_t v = 0; v < 2; v++) {
