@@ -82,8 +82,9 @@ $(B)/tests/unit/sim: $(call without_main,$(SIM_O))
 $(B)/tests/unit/sim: private ALL_LDFLAGS += $(SIM_WRAP)
 $(B)/tests/unit/server-machine $(B)/tests/unit/sim: private ALL_LDFLAGS += $(NEXT_WRAP)
 $(B)/tests/unit/server-machine $(B)/tests/unit/sim: $(NEXT_O)
-# Relocation and unused libraries would otherwise dominate the start of each test.
-$(UNIT): private ALL_LDFLAGS += -no-pie -Wl,--as-needed
+# Relocation and unused libraries would otherwise dominate the start of each test. ASan intercepts
+# crypt_r, which makes libcrypt look unused.
+$(UNIT): private ALL_LDFLAGS += -no-pie -lcrypt -Wl,--as-needed
 $(UNIT): private ALL_LDLIBS := $(LIB) $(ALL_LDLIBS) -lcriterion
 $(UNIT): $(call support,criterion_start) $(B)/tests/libsupport.a $(CLIENT_O) $(LIB)
 	@mkdir -p $(@D)
