@@ -15,8 +15,8 @@ test: ## a sample of every layer of tests, with sanitizers
 	@tests/run test
 
 test-slow: have-test-slow ## the other tests that .ci/run runs for each change
-	+@$(BUILD) crash-bin sim-bin e2e-bin
-	+@$(BUILD) SAN=1 unit-bin sim-bin
+	+@$(BUILD) unit-bin crash-bin sim-bin e2e-bin
+	+@$(BUILD) SAN=1 sim-bin
 	@tests/run slow
 
 soak: ## the nightly tests: all, or PART=seeds (MINUTES=30), scenarios, sanitized, conformance, mutants
@@ -34,7 +34,7 @@ soak-scenarios: have-build
 
 # With etcd 3.7, the tests of swapping and migration run against that version too.
 soak-sanitized: have-e2e peers
-	+@$(BUILD) SAN=1 sim-bin e2e-bin
+	+@$(BUILD) SAN=1 unit-bin sim-bin e2e-bin
 	@tests/run sanitized
 
 soak-conformance: conformance

@@ -75,7 +75,7 @@ static void *allocate_and_free(void *unused)
     return unused;
 }
 
-Test(memory, is_released_from_the_arena_of_a_job_thread)
+Test(memory, slow_is_released_from_the_arena_of_a_job_thread)
 {
     pthread_t thread;
     memory_init();
