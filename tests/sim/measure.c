@@ -212,10 +212,11 @@ static int usage(void)
 
 static bool measure_failover(uint32_t runs)
 {
-    bool is_good = true;
-    for (size_t i = 0; i < sizeof losses / sizeof losses[0]; i++)
-        is_good &= measure_loss(&losses[i], runs);
-    return is_good;
+    size_t count = sizeof losses / sizeof losses[0], good = 0;
+    for (size_t i = 0; i < count; i++)
+        good += measure_loss(&losses[i], runs);
+    printf("%zu passed, %zu failed\n", good, count - good);
+    return good == count;
 }
 
 /* Repeats one run, with a trace. */
