@@ -4,7 +4,7 @@
  * HOLDFAST_GATED is the path of the repository. HOLDFAST_GATE names a file with one number, which
  * may change at any time: the delay of each request in milliseconds, GATE_CUT or GATE_HUNG.
  *
- * Every request begins by opening "." in the repository (server/backup/repository/file.c), and a
+ * Every request begins by opening "." in the repository (backup/repository/file.c), and a
  * put takes effect with a hard link, so a put that has begun may land much later. */
 #include <errno.h>
 #include <fcntl.h>

@@ -8,7 +8,7 @@ from harness import s3
 from harness.cluster import wait_until
 
 PORT = 7070
-# What a member logs about the witness's decisions (server/backup/witness/witness.c).
+# What a member logs about the witness's decisions (server/witness/witness.c).
 DECISIONS = {"votes": "won the witness's vote", "refusals": "the witness refused its vote"}
 
 

@@ -40,7 +40,7 @@ struct entry_header {
     uint64_t request_id;
     uint64_t wall_ms;
     uint64_t auth_revision;
-    uint64_t password_epoch; /* of the user's token (server/keyspace/access.h); 0: no token */
+    uint64_t password_epoch; /* of the user's token (state/keyspace/access.h); 0: no token */
     struct slice user;       /* a view into the encoded bytes after decoding */
     uint32_t payload_bytes;
 };

@@ -1,5 +1,5 @@
 /* promotion_point.h: the end of the promoted standby's log, the starting point of the new
- * cluster (server/backup/standby/promotion.h). It is saved with the role and sent to the rest of
+ * cluster (server/standby/promotion.h). It is saved with the role and sent to the rest of
  * the group. A plain value. */
 #ifndef PROTO_PROMOTION_POINT_H
 #define PROTO_PROMOTION_POINT_H

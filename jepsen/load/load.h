@@ -14,7 +14,7 @@
 
 #include "base/buffer.h"
 #include "base/prng.h"
-#include "tools/client/client.h"
+#include "client/client.h"
 
 #define LOAD_USER "load"
 

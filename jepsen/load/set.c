@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "client/library/holdfast.h"
 #include "jepsen/load/kv.h"
-#include "tools/library/holdfast.h"
 
 enum {
     SET_ELEMENTS = 500, /* per set */

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "client/stream.h"
 #include "jepsen/load/kv.h"
-#include "tools/client/stream.h"
 #include "watch.pb-c.h"
 
 enum {

@@ -11,7 +11,7 @@ import itertools
 import math
 import threading
 
-EPOCH_TERMS = 10**6  # server/members/epoch.h
+EPOCH_TERMS = 10**6  # state/members/epoch.h
 BUMP_MIN = 10**8  # any larger step between revisions is a revision bump
 HISTORY_REVISIONS = 10**12  # the operator gives each restored snapshot its own range of revisions
 GRACE_S = 6  # for a leader to notice a record: six checks of the repository

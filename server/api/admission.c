@@ -4,7 +4,7 @@
 #include "server/api/api.h"
 #include "server/api/caller.h"
 #include "server/api/space.h"
-#include "server/keyspace/check.h"
+#include "state/keyspace/check.h"
 
 /* Allocated in the call's arena. */
 struct deferred {

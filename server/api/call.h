@@ -21,7 +21,7 @@
 #include "base/list.h"
 #include "proto/etcd_error.h"
 #include "rpc/http/grpc.h"
-#include "server/keyspace/access.h"
+#include "state/keyspace/access.h"
 
 struct api_method;
 struct api;
@@ -37,7 +37,7 @@ struct api_call {
     /* For log entries (server/node/flow/requests.h). */
     struct slice user;          /* empty: unknown, or authentication is disabled */
     uint64_t auth_epoch;        /* at which the caller was checked */
-    uint64_t password_revision; /* of the user's login (server/keyspace/access.h) */
+    uint64_t password_revision; /* of the user's login (state/keyspace/access.h) */
     struct list link;           /* in api->streams; unused for unary calls */
     struct list jobs;           /* struct api_job; cancelled when the call ends */
 

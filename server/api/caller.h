@@ -7,7 +7,7 @@
  *
  * Users and roles may change while a request waits, so it is authorised again when it resumes:
  *   - after a ReadIndex, by api_read;
- *   - as a log entry, during apply (server/keyspace/access.h);
+ *   - as a log entry, during apply (state/keyspace/access.h);
  *   - on the leader, or in a standby's promotion, from caller_identity (node_authorise_admin);
  *   - after any other wait, by caller_check_again.
  *

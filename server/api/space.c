@@ -1,7 +1,7 @@
 #include "server/api/space.h"
 
 #include "server/api/propose.h"
-#include "server/keyspace/check.h"
+#include "state/keyspace/check.h"
 
 /* Space that a change takes in addition to its bytes (etcd: kvOverhead). */
 enum { OVERHEAD_BYTES = 256 };

@@ -10,7 +10,7 @@
 #define SERVER_AUTH_JWT_H
 
 #include "base/error.h"
-#include "server/keyspace/auth.h"
+#include "state/keyspace/auth.h"
 
 enum { JWT_BYTES_MAX = 8192 };
 

@@ -17,7 +17,7 @@
 #ifndef SERVER_AUTH_TOKEN_H
 #define SERVER_AUTH_TOKEN_H
 
-#include "server/keyspace/auth.h"
+#include "state/keyspace/auth.h"
 
 enum {
     TOKEN_HEADER_BYTES = 24,

@@ -22,7 +22,7 @@ struct node_promotion_request {
 const struct node_promotion_request *node_promotion_request(
     const struct node *node); /* the one with the highest term */
 
-/* What another standby of this group has sent (server/backup/standby/group_check.h). */
+/* What another standby of this group has sent (server/standby/group_check.h). */
 struct node_group_contact {
     uint64_t polls;          /* count */
     uint64_t reports;        /* count */

@@ -3,7 +3,7 @@
  * A blank initial member looks for an earlier history of its cluster before it bootstraps one. It
  * asks the first backup repository and then the witness's, if it has them. It also listens for
  * members that were added later, whose addresses it cannot know. Until then it announces no disks
- * (server/members/bootstrap.h), so no cluster can form with it, and any history that it finds is
+ * (state/members/bootstrap.h), so no cluster can form with it, and any history that it finds is
  * one that this disk does not belong to.
  *
  * It then waits for all initial members, because two that were wiped must not form an empty cluster

@@ -1,5 +1,5 @@
 /* conflict.h: keeps two histories apart in the peer handshake, by executing the decisions of
- * server/members/history_conflict.h.
+ * state/members/history_conflict.h.
  *
  * A member also yields if its leader proves that it has lost acknowledged entries
  * (raft_proves_lost_log), as after a virtual machine was reverted to a snapshot.
@@ -10,8 +10,8 @@
 #ifndef SERVER_CLUSTER_CONFLICT_H
 #define SERVER_CLUSTER_CONFLICT_H
 
-#include "server/members/membership.h"
 #include "server/node/replica/module.h"
+#include "state/members/membership.h"
 
 /* Checks the history in a standby's or joining node's request. Returns NULL, or the reason for
  * refusing the request, which is valid until the next call or Hello. */

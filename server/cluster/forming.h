@@ -1,10 +1,10 @@
 /* forming.h: bootstraps a cluster from blank data directories (I7a), by executing the decisions of
- * server/members/bootstrap.h. */
+ * state/members/bootstrap.h. */
 #ifndef SERVER_CLUSTER_FORMING_H
 #define SERVER_CLUSTER_FORMING_H
 
-#include "server/members/bootstrap.h"
 #include "server/node/replica/module.h"
+#include "state/members/bootstrap.h"
 
 bool node_is_bootstrapped(const struct node *node);
 

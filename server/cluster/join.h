@@ -2,8 +2,8 @@
 #ifndef SERVER_CLUSTER_JOIN_H
 #define SERVER_CLUSTER_JOIN_H
 
-#include "server/members/membership.h"
 #include "server/node/replica/module.h"
+#include "state/members/membership.h"
 
 /* Fills in a member's incarnation from its Hello, unless it is already known. */
 void node_join_set_incarnation(const struct node *node, struct membership_member *member);

@@ -8,7 +8,7 @@
 #define SERVER_CLUSTER_LEADER_LOAD_H
 
 #include "server/cluster/rtt_probe.h"
-#include "server/members/placement.h"
+#include "state/members/placement.h"
 
 /* A moving average over about two seconds. */
 struct leader_rate {

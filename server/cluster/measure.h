@@ -9,8 +9,8 @@
 #ifndef SERVER_CLUSTER_MEASURE_H
 #define SERVER_CLUSTER_MEASURE_H
 
-#include "server/members/placement.h"
 #include "server/node/replica/module.h"
+#include "state/members/placement.h"
 
 enum { MEASURE_INTERVAL_MS = 200, MEASURE_SAMPLES = 15 };
 

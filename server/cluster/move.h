@@ -27,8 +27,8 @@
 #ifndef SERVER_CLUSTER_MOVE_H
 #define SERVER_CLUSTER_MOVE_H
 
-#include "server/members/membership.h"
 #include "server/node/replica/module.h"
+#include "state/members/membership.h"
 
 /* Returns why the member must not use the witness or the repository, or NULL if it may. The text is
  * static. */

@@ -5,8 +5,8 @@
 #ifndef SERVER_CLUSTER_PREFER_H
 #define SERVER_CLUSTER_PREFER_H
 
-#include "server/members/membership.h"
 #include "server/node/replica/module.h"
+#include "state/members/membership.h"
 
 /* On the leader: whether this is another voter that is healthy and not in maintenance. Its
  * state must not differ from the leader's either, unless that is the one in doubt. */

@@ -3,8 +3,8 @@
 #ifndef SERVER_CLUSTER_SPARE_H
 #define SERVER_CLUSTER_SPARE_H
 
-#include "server/members/membership.h"
 #include "server/node/replica/module.h"
+#include "state/members/membership.h"
 
 /* How long a self-joined learner may be silent or stalled without --replace-after, in election
  * timeouts. It is in nobody's way meanwhile, so this allows for a reboot. */

@@ -9,8 +9,8 @@
 #ifndef SERVER_DAEMON_BACKUP_KEYS_H
 #define SERVER_DAEMON_BACKUP_KEYS_H
 
+#include "backup/format/keys.h"
 #include "base/error.h"
-#include "server/backup/format/keys.h"
 #include "server/daemon/options.h"
 
 /* Loads nothing if the flag is unset. On failure, returns false with the cause and a hint. */

@@ -12,7 +12,7 @@
 #define SERVER_DAEMON_BLANK_CHECK_H
 
 #include "base/component.h"
-#include "server/backup/archiver/repository_job.h"
+#include "server/archiver/repository_job.h"
 #include "server/daemon/initial_cluster.h"
 #include "server/node/node.h"
 

@@ -13,12 +13,12 @@
 #define SERVER_DAEMON_DAEMON_H
 
 #include "base/error.h"
-#include "server/backup/archiver/archive.h"
-#include "server/backup/standby/role.h"
+#include "server/archiver/archive.h"
 #include "server/daemon/options.h"
 #include "server/daemon/staged_restore.h"
 #include "server/monitor/endpoints.h"
 #include "server/node/node.h"
+#include "server/standby/role.h"
 
 /* The version that Status reports to clients: the etcd release whose API is implemented. */
 #define DAEMON_API_VERSION "3.7.1"

@@ -7,8 +7,8 @@
 
 #include "base/error.h"
 #include "base/io.h"
-#include "server/backup/standby/remainder.h"
-#include "server/members/membership.h"
+#include "server/standby/remainder.h"
+#include "state/members/membership.h"
 #include "storage/disk/keyring.h"
 #include "storage/disk/layout.h"
 
@@ -39,7 +39,7 @@ void data_dir_info_done(struct data_dir_info *s);
 
 /* Returns the one with the most up-to-date log, as an election would decide. Returns NULL and sets
  * `error` if none is usable, or if their logs cannot be compared: terms order the logs of one epoch
- * only (server/members/epoch.h). */
+ * only (state/members/epoch.h). */
 const struct data_dir_info *data_dir_info_best(const struct data_dir_info *all, size_t count,
                                                struct error *error);
 

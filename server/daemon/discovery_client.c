@@ -4,11 +4,11 @@
 #include <stdlib.h>
 
 #include "auth.pb-c.h"
+#include "backup/repository/curl.h"
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"
-#include "server/backup/repository/curl.h"
 
 enum {
     PREFIX_BYTES = 5, /* of a gRPC message: the compression flag and the size */

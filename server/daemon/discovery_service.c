@@ -8,7 +8,7 @@
 #include "proto/pb_value.h"
 #include "rpc.pb-c.h"
 #include "server/daemon/discovery_client.h"
-#include "server/members/membership.h"
+#include "state/members/membership.h"
 
 enum { KEY_BYTES_MAX = OPTIONS_DISCOVERY_TOKEN_BYTES_MAX + 64 };
 

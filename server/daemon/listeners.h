@@ -7,11 +7,11 @@
 #define SERVER_DAEMON_LISTENERS_H
 
 #include "base/error.h"
+#include "base/exit_code.h"
 #include "rpc/http/grpc.h"
 #include "rpc/wire/addr.h"
 #include "rpc/wire/tls.h"
 #include "server/daemon/options.h"
-#include "server/node/exit_code.h"
 
 struct listeners {
     struct addr_listen client[OPTIONS_URLS_MAX];  /* of --listen-client-urls */

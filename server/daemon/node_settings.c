@@ -1,7 +1,7 @@
 #include "server/daemon/node_settings.h"
 
 #include "base/checksum.h"
-#include "server/backup/archiver/archives.h"
+#include "server/archiver/archives.h"
 #include "server/daemon/modules.h"
 
 static uint64_t journal_segment_bytes(const struct daemon_options *d)

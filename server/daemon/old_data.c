@@ -8,10 +8,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "backup/restore/directory.h"
 #include "base/buffer.h"
 #include "base/log.h"
-#include "server/backup/restore/directory.h"
-#include "server/lifecycle/switch.h"
+#include "state/lifecycle/switch.h"
 
 enum { PATH_BYTES_MAX = 4096, BLOCK_BYTES = 512 /* unit of st_blocks */ };
 

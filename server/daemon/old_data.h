@@ -1,5 +1,5 @@
 /* old_data.h: the directories DATA_DIR/member.old-TIME, which this node has set aside
- * (server/lifecycle/switch.h). Apart from old_data_prune, only the operator deletes them.
+ * (state/lifecycle/switch.h). Apart from old_data_prune, only the operator deletes them.
  *
  * Thread: any. Blocks, so use it before the loop starts, or in a job. */
 #ifndef SERVER_DAEMON_OLD_DATA_H

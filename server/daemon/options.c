@@ -8,12 +8,12 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "backup/format/object_path.h"
 #include "base/buffer.h"
 #include "base/duration.h"
 #include "base/number.h"
 #include "rpc/wire/addr.h"
 #include "server/auth/password.h"
-#include "server/backup/format/object_path.h"
 #include "server/daemon/options_internal.h"
 #include "storage/disk/layout.h"
 

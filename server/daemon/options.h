@@ -17,8 +17,8 @@
 #include "base/log.h"
 #include "server/api/audit.h"
 #include "server/auth/password.h"
-#include "server/lifecycle/rule.h"
-#include "server/members/start_over.h"
+#include "state/lifecycle/rule.h"
+#include "state/members/start_over.h"
 
 enum {
     OPTIONS_URLS_MAX = 16,

@@ -1,8 +1,8 @@
 /* Holdfast's flags and all known etcd server flags, grouped by subject and with etcd's defaults. */
-#include "server/backup/archiver/archives.h"
+#include "server/archiver/archives.h"
 #include "server/daemon/options_internal.h"
-#include "server/keyspace/check.h"
-#include "server/members/membership.h"
+#include "state/keyspace/check.h"
+#include "state/members/membership.h"
 
 #define OPTION(...)  FLAG_FIELD(struct options, __VA_ARGS__)
 #define CLAMPED(...) OPTION(__VA_ARGS__, .tag = OPTIONS_CLAMPED)

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "server/node/exit_code.h"
+#include "base/exit_code.h"
 
 enum { SIGNAL_TO_MAIN = SIGUSR2 }; /* otherwise unused */
 

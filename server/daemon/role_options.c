@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "server/machine/succession.h"
+#include "state/machine/succession.h"
 
 void role_options_token(const struct node_record *r, const struct options *flags,
                         char token[ROLE_OPTIONS_TOKEN_BYTES_MAX])

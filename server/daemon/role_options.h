@@ -1,4 +1,4 @@
-/* role_options.h: combines the node record (server/lifecycle/record.h) with the node's flags.
+/* role_options.h: combines the node record (state/lifecycle/record.h) with the node's flags.
  *
  * Pure; no state. */
 #ifndef SERVER_DAEMON_ROLE_OPTIONS_H

@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "server/node/exit_code.h"
+#include "base/exit_code.h"
 
 /* Defined only in instrumented builds, which otherwise do this work in exit(). */
 void __gcov_dump(void) __attribute__((weak));

@@ -1,7 +1,7 @@
 /* staged_restore.h: the directory in which --if-empty=restore prepares a member's data
  * (auto_restore.h), while a blank node still runs in the data directory.
  *
- * That directory is member.next (server/lifecycle/switch.h).
+ * That directory is member.next (state/lifecycle/switch.h).
  *
  * Thread:   one at a time; blocking.
  * Bounds:   those of recovery.h.
@@ -9,8 +9,8 @@
 #ifndef SERVER_DAEMON_STAGED_RESTORE_H
 #define SERVER_DAEMON_STAGED_RESTORE_H
 
-#include "server/backup/restore/recovery.h"
-#include "server/backup/restore/worker_pool.h"
+#include "backup/restore/recovery.h"
+#include "backup/restore/worker_pool.h"
 #include "server/daemon/options.h"
 
 /* Fails if a rename could not replace the data directory, which need not exist. */

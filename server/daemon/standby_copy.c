@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backup/format/timeline_set.h"
+#include "backup/restore/initial_copy.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "server/backup/format/timeline_set.h"
-#include "server/backup/restore/initial_copy.h"
 #include "server/daemon/backup_keys.h"
 
 enum { BACKOFF_MS_MIN = 1000, BACKOFF_MS_MAX = 60000 };

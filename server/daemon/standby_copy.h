@@ -1,4 +1,4 @@
-/* standby_copy.h: builds a new copy of a standby's data as member.next (server/lifecycle/switch.h).
+/* standby_copy.h: builds a new copy of a standby's data as member.next (state/lifecycle/switch.h).
  *
  * Owner:    embedded in main. Set `flags` and zero the rest.
  * Thread:   the main thread. standby_copy_poll builds on a separate thread, which cannot be
@@ -12,7 +12,7 @@
 
 #include "base/error.h"
 #include "server/daemon/options.h"
-#include "server/machine/lineage.h"
+#include "state/machine/lineage.h"
 
 struct standby_copy {
     const struct options *flags; /* borrowed */

@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "backup/restore/directory.h"
+#include "backup/restore/initial_copy.h"
 #include "base/log.h"
-#include "server/backup/restore/directory.h"
-#include "server/backup/restore/initial_copy.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/discovery_service.h"
 #include "server/daemon/listeners.h"
@@ -18,8 +18,8 @@
 #include "server/daemon/signal_exit.h"
 #include "server/daemon/staged_restore.h"
 #include "server/daemon/swap.h"
-#include "server/lifecycle/run.h"
 #include "server/node/replica/transition.h"
+#include "state/lifecycle/run.h"
 #include "storage/disk/layout.h"
 
 enum { RETRY_MS = 1000, ATTEMPTS_PER_WARNING = 60 };

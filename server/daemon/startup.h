@@ -12,9 +12,9 @@
 #ifndef SERVER_DAEMON_STARTUP_H
 #define SERVER_DAEMON_STARTUP_H
 
+#include "base/exit_code.h"
 #include "base/io.h"
 #include "server/daemon/options.h"
-#include "server/node/exit_code.h"
 #include "storage/disk/operator_keys.h"
 
 struct startup {

@@ -8,13 +8,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/restore/convert.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
 #include "rpc/peer/join.h"
-#include "server/backup/restore/convert.h"
 #include "server/daemon/tls_setup.h"
-#include "server/lifecycle/run.h"
 #include "server/node/replica/transition.h"
+#include "state/lifecycle/run.h"
 #include "storage/disk/layout.h"
 
 enum { PROBE_TIMEOUT_MS = 2000, PROBE_RESPONSE_BYTES = 1024 };

@@ -1,6 +1,6 @@
 /* swap.h: replaces etcd's member directory with a converted one, when holdfastd starts on it.
  *
- * server/backup/restore/convert.h builds it, and server/lifecycle/switch.h keeps etcd's files
+ * backup/restore/convert.h builds it, and state/lifecycle/switch.h keeps etcd's files
  * unchanged as member.old-TIME. etcd refuses the new directory.
  *
  * Thread: the main one, before the daemon opens; blocking.

@@ -6,9 +6,9 @@
 #define SERVER_DAEMON_TLS_SETUP_H
 
 #include "base/error.h"
+#include "base/exit_code.h"
 #include "rpc/wire/tls_auto.h"
 #include "server/daemon/options.h"
-#include "server/node/exit_code.h"
 
 struct tls_setup {
     struct tls *clients; /* NULL: no certificate is set, and no URL uses TLS */

@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "backup/format/keys.h"
+#include "backup/restore/timestamps.h"
 #include "base/buffer.h"
 #include "base/histogram.h"
 #include "base/number.h"
 #include "base/utf8.h"
 #include "proto/pb_value.h"
-#include "server/backup/format/keys.h"
-#include "server/backup/restore/timestamps.h"
 #include "server/health/internal.h"
 
 /* The thresholds are those of the alerts and of docs/monitoring.md, so that all three agree. */

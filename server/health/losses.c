@@ -1,6 +1,6 @@
 /* Works out which further failures the cluster would survive. */
 #include "server/health/internal.h"
-#include "server/members/quorum.h"
+#include "state/members/quorum.h"
 
 /* A half that has the witness's vote needs its repository no longer. Otherwise any survivor may
  * have to ask, and one of them must be able to win. A member without a report is assumed to. */

@@ -10,7 +10,7 @@
 #define SERVER_INCIDENT_BURST_H
 
 #include "server/incident/window.h"
-#include "server/keyspace/keyspace.h"
+#include "state/keyspace/keyspace.h"
 
 enum {
     BURST_QUIET_MS = 3000,   /* a fast burst is over after this long */

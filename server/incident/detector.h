@@ -1,6 +1,6 @@
 /* detector.h: detects incidents in the keyspace's recent history, one step at a time.
  *
- * Every deletion is read. Overwrites are only sampled (server/keyspace/trail.h) until a sample
+ * Every deletion is read. Overwrites are only sampled (state/keyspace/trail.h) until a sample
  * shows a destroyed value. The detector then goes back and reads all of them, which is how it finds
  * the first change of a burst. A new detector goes back in the same way.
  *
@@ -12,7 +12,7 @@
 #ifndef SERVER_INCIDENT_DETECTOR_H
 #define SERVER_INCIDENT_DETECTOR_H
 
-#include "server/machine/machine.h"
+#include "state/machine/machine.h"
 
 enum { DETECTOR_INTERVAL_MS = 1000 };
 

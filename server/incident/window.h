@@ -11,7 +11,7 @@
 #ifndef SERVER_INCIDENT_WINDOW_H
 #define SERVER_INCIDENT_WINDOW_H
 
-#include "server/machine/incident.h"
+#include "state/machine/incident.h"
 
 enum { WINDOW_LOSSES_MAX = 4096, WINDOW_MS = 10 * 60 * 1000 };
 

@@ -1,12 +1,12 @@
 #include "server/monitor/metrics_values.h"
 
 #include "base/log.h"
-#include "server/backup/standby/standby.h"
 #include "server/cluster/blank.h"
 #include "server/cluster/forming.h"
 #include "server/cluster/measure.h"
 #include "server/cluster/spare.h"
 #include "server/node/suspend.h"
+#include "server/standby/standby.h"
 
 static void read_alarms(struct values *v, const struct machine_alarms *alarms)
 {

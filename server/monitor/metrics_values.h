@@ -6,12 +6,12 @@
 
 #include "rpc/http/grpc.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/archiver/archives.h"
-#include "server/backup/standby/log_sender.h"
-#include "server/members/placement.h"
+#include "server/archiver/archives.h"
 #include "server/monitor/endpoints.h"
 #include "server/monitor/process.h"
 #include "server/node/witness.h"
+#include "server/standby/log_sender.h"
+#include "state/members/placement.h"
 
 struct values {
     struct node_status status;

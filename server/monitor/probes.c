@@ -6,7 +6,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "rpc/http/json_write.h"
-#include "server/backup/archiver/archives.h"
+#include "server/archiver/archives.h"
 #include "server/cluster/waiting.h"
 #include "server/node/suspend.h"
 #include "server/node/witness.h"

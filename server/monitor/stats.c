@@ -3,21 +3,21 @@
 
 #include <stdlib.h>
 
+#include "backup/format/keys.h"
 #include "base/number.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"
 #include "rpc/wire/tls.h"
-#include "server/backup/archiver/archives.h"
-#include "server/backup/archiver/inventory.h"
-#include "server/backup/format/keys.h"
-#include "server/backup/standby/log_sender.h"
+#include "server/archiver/archives.h"
+#include "server/archiver/inventory.h"
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/leader_rpc.h"
 #include "server/health/health.h"
 #include "server/monitor/history.h"
 #include "server/monitor/metrics.h"
 #include "server/node/witness.h"
+#include "server/standby/log_sender.h"
 
 static uint64_t failures_of(const struct grpc_method_counters *c)
 {

@@ -11,7 +11,7 @@
  *      roles. It then enforces what it enforced before the restart, like a partitioned follower.
  *   3. The node is a fork (--stop-at): a read-only copy that is fully restored before it starts.
  * In the first two cases, a standby must also have reached its minimum recovery point (min_point.h)
- * and probed its configured members (server/backup/standby/probe.h). If that point is invalidated,
+ * and probed its configured members (server/standby/probe.h). If that point is invalidated,
  * it rejects clients as if it had lost data.
  *
  * An attacker who can write to a repository needs no key to disable authentication: deleting the

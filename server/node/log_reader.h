@@ -11,7 +11,7 @@
  * Lifetime: log_reader_open .. log_reader_close. Only the latter may follow the node's close.
  * Thread:   the event loop. A job may read the entries of the lent batch.
  * Bounds:   one batch: LOG_READER_ENTRIES_MAX, and bytes_max or a single entry. The node retains
- *           unconsumed entries (server/machine/slot.h), but not indefinitely. */
+ *           unconsumed entries (state/machine/slot.h), but not indefinitely. */
 #ifndef SERVER_NODE_LOG_READER_H
 #define SERVER_NODE_LOG_READER_H
 

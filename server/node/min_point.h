@@ -6,7 +6,7 @@
  * last change to users or roles that it has received. A demoted member records the start of the
  * epoch that superseded it. The point only moves forward in the order defined by lineage.h, is
  * made durable before any role change, and outlives the data directory
- * (server/lifecycle/rule.c). Members keep it but are not bound by it; for forks it is zero.
+ * (state/lifecycle/rule.c). Members keep it but are not bound by it; for forks it is zero.
  *
  * Thread:   the event loop.
  * Errors:   a failed write is logged and retried. */

@@ -14,17 +14,17 @@
 #define SERVER_NODE_NODE_H
 
 #include "base/error.h"
+#include "base/exit_code.h"
 #include "base/histogram.h"
 #include "rpc/peer/peer.h"
 #include "rpc/wire/addr.h"
-#include "server/lifecycle/rule.h"
-#include "server/members/membership_change.h"
-#include "server/members/placement.h"
-#include "server/members/start_over.h"
-#include "server/node/exit_code.h"
 #include "server/node/flow/reads.h"
 #include "server/node/flow/requests.h"
 #include "server/node/start_mode.h"
+#include "state/lifecycle/rule.h"
+#include "state/members/membership_change.h"
+#include "state/members/placement.h"
+#include "state/members/start_over.h"
 #include "storage/snapshot/export.h"
 #include "storage/snapshot/source.h"
 
@@ -259,7 +259,7 @@ uint64_t node_log_term(const struct node *node, uint64_t index);
 uint32_t node_log_term_starts(const struct node *node, struct raft_term_start *ret_starts,
                               uint32_t count_max);
 
-/* Whether the log has diverged from an archive that ends at `end` (server/members/epoch.h). */
+/* Whether the log has diverged from an archive that ends at `end` (state/members/epoch.h). */
 bool node_log_contradicts(const struct node *node, struct raft_pos end);
 
 /* Returns the configuration in force at the end of the log, which may be uncommitted. */
@@ -308,7 +308,7 @@ const struct replication_slots *node_repl_slots(const struct node *node);
 const struct incidents *node_incidents(const struct node *node);
 const struct succession *node_succession(const struct node *node);
 const struct lineage *node_lineage(const struct node *node);
-bool node_was_restored_to_latest(const struct node *node); /* server/lifecycle/record.h */
+bool node_was_restored_to_latest(const struct node *node); /* state/lifecycle/record.h */
 /* Whether a restored state, if the node has one, may come from --if-empty=restore. A member that
  * has joined since cannot tell, but holds only a copy. */
 bool node_restores_itself(const struct node *node);

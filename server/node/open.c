@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "server/members/bootstrap.h"
 #include "server/node/auth_state.h"
 #include "server/node/min_point.h"
 #include "server/node/peers.h"
@@ -23,6 +22,7 @@
 #include "server/node/replica/snapshot_send.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/transition.h"
+#include "state/members/bootstrap.h"
 #include "storage/disk/keyring.h"
 #include "storage/snapshot/switch.h"
 

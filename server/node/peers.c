@@ -2,8 +2,6 @@
 
 #include "base/log.h"
 #include "rpc/wire/addr.h"
-#include "server/members/epoch.h"
-#include "server/members/history_conflict.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/integrity.h"
@@ -13,6 +11,8 @@
 #include "server/node/replica/snapshot_send.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/suspension.h"
+#include "state/members/epoch.h"
+#include "state/members/history_conflict.h"
 
 enum {
     PEER_BACKOFF_MIN_MS = 10,

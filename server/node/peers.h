@@ -3,8 +3,8 @@
 #define SERVER_NODE_PEERS_H
 
 #include "base/error.h"
+#include "base/exit_code.h"
 #include "rpc/peer/observe.h"
-#include "server/node/exit_code.h"
 
 struct node;
 

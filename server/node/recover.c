@@ -4,12 +4,12 @@
 #include "server/node/recover.h"
 
 #include "base/log.h"
-#include "server/members/bootstrap.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/persist.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
+#include "state/members/bootstrap.h"
 #include "storage/snapshot/switch.h"
 
 enum { ENTRY_OVERHEAD_BYTES = 64 << 10 }; /* a request's envelope, user and command */

@@ -3,7 +3,7 @@
 #define SERVER_NODE_RECOVER_H
 
 #include "base/error.h"
-#include "server/node/exit_code.h"
+#include "base/exit_code.h"
 
 struct node;
 

@@ -31,7 +31,7 @@ struct start_mode {
         struct {
             /* The initial members. NULL: --force-new-cluster makes this node the only one. */
             const struct membership *group;
-            uint64_t first_term;    /* of the new cluster (server/members/epoch.h) */
+            uint64_t first_term;    /* of the new cluster (state/members/epoch.h) */
             struct raft_pos point;  /* a member with a shorter log neither campaigns nor serves */
             uint64_t revision_bump; /* added to the revision */
         } promoted;

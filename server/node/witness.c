@@ -1,9 +1,9 @@
 #include "server/node/witness.h"
 
-#include "server/members/epoch.h"
 #include "server/node/peers.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
+#include "state/members/epoch.h"
 
 void node_witness_ask(struct node *node, const struct raft_witness_ask *ask)
 {

@@ -1,5 +1,5 @@
 /* witness.h: the node's side of the witness (raft/witness.c): its pending request, and what it
- * knows about the witness. server/backup/witness does the I/O, and calls these functions.
+ * knows about the witness. server/witness does the I/O, and calls these functions.
  *
  * Owner:    the node (embedded). Returned pointers are valid until the node next runs.
  * Thread:   the event loop.

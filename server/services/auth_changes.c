@@ -1,5 +1,5 @@
 /* etcdserverpb.Auth: changes to users and roles, which are proposed as commands
- * (server/keyspace/auth.h). A password is hashed in a job, and only the hash enters the log. */
+ * (state/keyspace/auth.h). A password is hashed in a job, and only the hash enters the log. */
 #include "auth.pb-c.h"
 
 #include <openssl/crypto.h>
@@ -8,8 +8,8 @@
 #include "server/api/job.h"
 #include "server/api/propose.h"
 #include "server/auth/password.h"
-#include "server/keyspace/check.h"
 #include "server/services/handlers.h"
+#include "state/keyspace/check.h"
 
 /* ---- changes ---- */
 

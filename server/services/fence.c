@@ -1,5 +1,5 @@
 /* holdfastpb.Operations/FenceStatus and Unfence: shows a fence, and requests that it be lifted
- * (server/machine/succession.h). */
+ * (state/machine/succession.h). */
 #include "operations.pb-c.h"
 #include "server/api/propose.h"
 #include "server/services/handlers.h"

@@ -1,6 +1,6 @@
 #include "server/services/hash.h"
 
-#include "server/machine/machine.h"
+#include "state/machine/machine.h"
 
 /* The hash covers all changes after `first`, and the keys as of `last`. */
 struct span {

@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "maintenance.pb-c.h"
-#include "server/keyspace/range.h"
+#include "state/keyspace/range.h"
 
 /* `request` is a HashRequest or a HashKVRequest. The outcomes are those of range_execute. */
 enum range_outcome hash_execute(struct range_context *context, const ProtobufCMessage *request,

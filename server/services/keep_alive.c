@@ -8,10 +8,10 @@
 #include "lease.pb-c.h"
 #include "server/api/caller.h"
 #include "server/api/job.h"
-#include "server/keyspace/lease_access.h"
-#include "server/keyspace/lease_writers.h"
 #include "server/lease/rpc.h"
 #include "server/services/handlers.h"
+#include "state/keyspace/lease_access.h"
+#include "state/keyspace/lease_writers.h"
 
 enum {
     RENEWALS_MAX = 4096,        /* outstanding requests per stream */

@@ -7,9 +7,9 @@
 #include "server/api/lookup.h"
 #include "server/api/propose.h"
 #include "server/api/slow.h"
-#include "server/keyspace/lease_access.h"
 #include "server/lease/rpc.h"
 #include "server/services/handlers.h"
+#include "state/keyspace/lease_access.h"
 
 /* ---- grant, revoke ---- */
 

@@ -13,9 +13,9 @@
 #include "server/api/caller.h"
 #include "server/api/job.h"
 #include "server/api/long_read.h"
-#include "server/keyspace/check.h"
-#include "server/keyspace/range.h"
 #include "server/services/handlers.h"
+#include "state/keyspace/check.h"
+#include "state/keyspace/range.h"
 
 enum {
     LOOP_STEPS_MAX = 64,

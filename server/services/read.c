@@ -10,11 +10,11 @@
 #include "server/api/job.h"
 #include "server/api/long_read.h"
 #include "server/api/slow.h"
-#include "server/keyspace/check.h"
-#include "server/keyspace/deferred.h"
-#include "server/keyspace/range.h"
 #include "server/services/handlers.h"
 #include "server/services/hash.h"
+#include "state/keyspace/check.h"
+#include "state/keyspace/deferred.h"
+#include "state/keyspace/range.h"
 
 enum {
     LOOP_STEPS_MAX = 256, /* keys visited on the loop, about a quarter of a millisecond */
@@ -30,7 +30,7 @@ enum read_kind {
     READ_RANGE,
     READ_TXN,
     READ_HASH,
-    READ_DEFERRED, /* the deferred results of a write (server/keyspace/deferred.h) */
+    READ_DEFERRED, /* the deferred results of a write (state/keyspace/deferred.h) */
 };
 
 /* One read, allocated in its call's arena. */

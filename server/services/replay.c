@@ -7,9 +7,9 @@
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"
-#include "server/keyspace/check.h"
-#include "server/keyspace/migration.h"
 #include "server/services/handlers.h"
+#include "state/keyspace/check.h"
+#include "state/keyspace/migration.h"
 
 enum { CHANGES_MAX = 1024 };
 

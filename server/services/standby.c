@@ -1,13 +1,13 @@
 /* holdfastpb.Operations/Standby: the status and promotion of a standby
- * (server/backup/standby/standby.h). */
-#include "server/backup/standby/standby.h"
+ * (server/standby/standby.h). */
+#include "server/standby/standby.h"
 
+#include "backup/format/keys.h"
 #include "operations.pb-c.h"
 #include "server/api/caller.h"
-#include "server/backup/format/keys.h"
-#include "server/backup/standby/role_manager.h"
 #include "server/node/min_point.h"
 #include "server/services/handlers.h"
+#include "server/standby/role_manager.h"
 
 struct recipient_texts {
     char texts[CONTAINER_RECIPIENTS_MAX][AGE_RECIPIENT_TEXT_BYTES];

@@ -15,7 +15,7 @@
 #define SERVER_WATCH_RANGE_INDEX_H
 
 #include "base/hash.h"
-#include "server/keyspace/key_range.h"
+#include "state/keyspace/key_range.h"
 
 enum { RANGE_INDEX_PREFIX_BYTES = 1024 };
 

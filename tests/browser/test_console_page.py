@@ -494,7 +494,7 @@ def test_backups_view_lists_base_backups_and_restore_points_for_root(tmp_path, p
 
 
 def plant_restore_point(timeline, name, created_ms):
-    """Writes an unsigned restore point (server/backup/format/container_format.h), which takes no key."""
+    """Writes an unsigned restore point (backup/format/container_format.h), which takes no key."""
     xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits_withSeed
     xxh3.argtypes, xxh3.restype = (ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64), ctypes.c_uint64
     header = message((5, message((5, created_ms))))

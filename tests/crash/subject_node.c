@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "server/lifecycle/record.h"
+#include "state/lifecycle/record.h"
 #include "storage/journal/journal.h"
 #include "tests/crash/file_io.h"
 #include "tests/crash/subjects.h"

@@ -1,5 +1,5 @@
 """A failed start prints one line with the problem and the remedy, and exits with a specific code
-(server/node/exit_code.h). It never dies of a signal, whatever is on the disk."""
+(base/exit_code.h). It never dies of a signal, whatever is on the disk."""
 
 import os
 import re

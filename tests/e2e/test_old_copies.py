@@ -12,7 +12,7 @@ from harness.standby import accepts_writes, has_value, standbys_of, state, unrea
 FENCED = "this cluster is fenced"
 DIVERGED = "diverged"
 WRITES = 10  # more than the entries of a restart
-FIRST_SKIP_TERM_MAX = 8200  # server/members/epoch.h
+FIRST_SKIP_TERM_MAX = 8200  # state/members/epoch.h
 
 
 @pytest.fixture

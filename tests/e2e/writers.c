@@ -22,8 +22,8 @@
 #include "base/assert.h"
 #include "base/prng.h"
 #include "base/slice.h"
+#include "client/client.h"
 #include "rpc.pb-c.h"
-#include "tools/client/client.h"
 
 enum {
     WRITERS_MAX = 256,

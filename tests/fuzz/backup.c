@@ -1,8 +1,8 @@
 /* Fuzzes S3 responses. container.c covers the backup files themselves. */
 #include <stdlib.h>
 
+#include "backup/repository/s3_xml.h"
 #include "base/assert.h"
-#include "server/backup/repository/s3_xml.h"
 #include "tests/fuzz/fuzz.h"
 
 static void s3_run(struct slice input)

@@ -1,9 +1,9 @@
 /* Fuzzes compressed commands. Whatever a leader accepts must be readable, before and after a flush.
  */
-#include "server/keyspace/compressed.h"
+#include "state/keyspace/compressed.h"
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"
-#include "server/keyspace/check.h"
+#include "state/keyspace/check.h"
 #include "storage/kv/changes.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/machine_rig.h"

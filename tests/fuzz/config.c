@@ -2,7 +2,7 @@
 #include "proto/config.h"
 #include "base/assert.h"
 #include "proto/entry.h"
-#include "server/members/membership_change.h"
+#include "state/members/membership_change.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/machine_rig.h"
 

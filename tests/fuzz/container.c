@@ -2,10 +2,10 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
+#include "backup/format/container_format.h"
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
-#include "server/backup/format/container_format.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { RESEALED = 1, PART_BYTES = 1000 };

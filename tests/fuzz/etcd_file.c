@@ -1,9 +1,9 @@
 /* Fuzzes an etcd database or snapshot file, as passed to `snapshot restore` or converted at
  * startup. etcd_file mutates the bbolt pages, and etcd_rows the rows of a well-formed file. */
+#include "backup/restore/etcd_members.h"
+#include "backup/restore/etcd_tables.h"
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "server/backup/restore/etcd_members.h"
-#include "server/backup/restore/etcd_tables.h"
 #include "storage/snapshot/bolt_write.h"
 #include "storage/snapshot/etcd_status.h"
 #include "storage/snapshot/import.h"

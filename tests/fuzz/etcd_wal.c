@@ -7,13 +7,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "backup/restore/directory.h"
+#include "backup/restore/etcd_entry.h"
+#include "backup/restore/etcd_members.h"
 #include "base/bytes.h"
 #include "etcd_log.pb-c.h"
 #include "proto/entry.h"
 #include "proto/pb_value.h"
-#include "server/backup/restore/directory.h"
-#include "server/backup/restore/etcd_entry.h"
-#include "server/backup/restore/etcd_members.h"
 #include "storage/snapshot/crc32c.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -7,7 +7,7 @@
 #include "proto/pb_arena.h"
 #include "rpc/http/grpc.h"
 #include "server/api/gateway.h"
-#include "server/keyspace/check.h"
+#include "state/keyspace/check.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/fake_net.h"
 

@@ -8,8 +8,8 @@
 #include "base/assert.h"
 #include "proto/pb_arena.h"
 #include "server/daemon/options.h"
-#include "server/keyspace/check.h"
-#include "server/members/bootstrap.h"
+#include "state/keyspace/check.h"
+#include "state/members/bootstrap.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/request_maker.h"
 

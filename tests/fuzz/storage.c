@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "proto/entry.h"
-#include "server/lifecycle/record.h"
+#include "state/lifecycle/record.h"
 #include "storage/disk/repair_marker.h"
 #include "storage/journal/journal.h"
 #include "storage/store/meta.h"

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "proto/range_response.h"
-#include "server/keyspace/range.h"
+#include "state/keyspace/range.h"
 #include "tests/perf/keys.h"
 #include "tests/perf/operations.h"
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "proto/pb_arena.h"
-#include "server/machine/machine.h"
+#include "state/machine/machine.h"
 #include "tests/perf/keys.h"
 #include "tests/perf/operations.h"
 

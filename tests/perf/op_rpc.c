@@ -7,7 +7,7 @@
 #include "rpc.pb-c.h"
 #include "rpc/http/grpc.h"
 #include "rpc/http/grpc_codec.h"
-#include "server/keyspace/check.h"
+#include "state/keyspace/check.h"
 #include "tests/perf/operations.h"
 #include "tests/support/fake_net.h"
 

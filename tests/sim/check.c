@@ -6,7 +6,7 @@
 #include "proto/config.h"
 #include "proto/entry.h"
 #include "raft/raft_internal.h"
-#include "server/members/epoch.h"
+#include "state/members/epoch.h"
 #include "tests/sim/check_internal.h"
 #include "tests/sim/exempt.h"
 #include "tests/sim/lease_clients.h"

@@ -3,7 +3,7 @@
  * member had enforced by then (server/node/auth_state.h). */
 #include <inttypes.h>
 
-#include "server/keyspace/users.h"
+#include "state/keyspace/users.h"
 #include "tests/sim/check_internal.h"
 #include "tests/sim/exempt.h"
 

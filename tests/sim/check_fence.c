@@ -4,7 +4,7 @@
  * precedes it, so the alarm is compared with the newest state. */
 #include <inttypes.h>
 
-#include "server/members/epoch.h"
+#include "state/members/epoch.h"
 #include "tests/sim/check_internal.h"
 
 void check_fence(struct sim_host *h, const struct node_debug_state *node)

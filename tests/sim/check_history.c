@@ -2,11 +2,11 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "tests/check/checker.h"
 #include "tests/sim/check.h"
 #include "tests/sim/exempt.h"
 #include "tests/sim/lease_clients.h"
 #include "tests/sim/rbac_clients.h"
-#include "tools/check/checker.h"
 
 /* The lease and RBAC clients record no history, and have their own keys. */
 static bool is_foreign(struct slice key)

@@ -24,7 +24,7 @@ struct applied_entry {
 };
 
 /* One history of the log. A failover forks a new timeline, which starts as a copy of its parent up
- * to the fork point. An entry's term identifies its timeline (server/members/epoch.h). */
+ * to the fork point. An entry's term identifies its timeline (state/members/epoch.h). */
 struct check_timeline {
     uint64_t epoch;
     struct applied_entry *log;

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "server/members/epoch.h"
+#include "state/members/epoch.h"
 #include "tests/sim/check_internal.h"
 #include "tests/sim/lease_clients.h"
 

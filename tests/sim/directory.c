@@ -6,14 +6,14 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "backup/restore/directory.h"
+#include "backup/restore/initial_copy.h"
+#include "backup/restore/replay.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/restore/directory.h"
-#include "server/backup/restore/initial_copy.h"
-#include "server/backup/restore/replay.h"
-#include "server/lifecycle/run.h"
-#include "server/lifecycle/switch.h"
-#include "server/members/epoch.h"
 #include "server/node/replica/state.h"
+#include "state/lifecycle/run.h"
+#include "state/lifecycle/switch.h"
+#include "state/members/epoch.h"
 #include "storage/disk/keyring.h"
 #include "storage/journal/journal.h"
 #include "tests/sim/fake_repository.h"

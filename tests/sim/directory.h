@@ -1,7 +1,7 @@
 /* directory.h: the member directory of a simulated host.
  *
- * The product's own code changes and replaces it (server/lifecycle). Two things are left to the
- * simulator. It builds new directories, which server/backup/restore/directory.h can only do on a
+ * The product's own code changes and replaces it (state/lifecycle). Two things are left to the
+ * simulator. It builds new directories, which backup/restore/directory.h can only do on a
  * real disk. And it keeps the store, which is in real files, with the directory that owns it.
  *
  * Thread: the simulator's. */

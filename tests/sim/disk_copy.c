@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "server/backup/restore/directory.h"
+#include "backup/restore/directory.h"
 
 /* The store is in real files, in a directory that is named after the host. */
 static void store_dir_name(const struct sim_host *h, const char *suffix, char path[SIM_PATH_BYTES])

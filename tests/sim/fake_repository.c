@@ -5,16 +5,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/format/demotion_record.h"
+#include "backup/format/marker.h"
+#include "backup/format/tail.h"
+#include "backup/repository/kind.h"
+#include "backup/restore/merge.h"
+#include "backup/restore/redo.h"
 #include "base/assert.h"
 #include "base/number.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/archiver/internal.h"
-#include "server/backup/format/demotion_record.h"
-#include "server/backup/format/marker.h"
-#include "server/backup/format/tail.h"
-#include "server/backup/repository/kind.h"
-#include "server/backup/restore/merge.h"
-#include "server/backup/restore/redo.h"
+#include "server/archiver/internal.h"
 #include "tests/sim/host.h"
 
 enum {

@@ -9,9 +9,9 @@
 #ifndef TESTS_SIM_FAKE_REPOSITORY_H
 #define TESTS_SIM_FAKE_REPOSITORY_H
 
+#include "backup/format/base.h"
+#include "backup/repository/repository.h"
 #include "base/error.h"
-#include "server/backup/format/base.h"
-#include "server/backup/repository/repository.h"
 #include "tests/sim/sim.h"
 
 /* The most by which sim_host.repository_call_us delays a job. */

@@ -3,12 +3,12 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "backup/format/timelines.h"
+#include "backup/restore/directory.h"
+#include "backup/restore/fallback.h"
 #include "base/assert.h"
 #include "base/number.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/format/timelines.h"
-#include "server/backup/restore/directory.h"
-#include "server/backup/restore/fallback.h"
 #include "tests/sim/check_internal.h"
 #include "tests/sim/exempt.h"
 #include "tests/sim/fake_repository.h"

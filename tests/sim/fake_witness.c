@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "server/backup/repository/kind.h"
+#include "backup/repository/kind.h"
 #include "server/cluster/change.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/host.h"

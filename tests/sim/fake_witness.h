@@ -9,7 +9,7 @@
 #ifndef TESTS_SIM_FAKE_WITNESS_H
 #define TESTS_SIM_FAKE_WITNESS_H
 
-#include "server/backup/witness/records.h"
+#include "server/witness/records.h"
 #include "tests/sim/sim.h"
 
 #define FAKE_WITNESS_URL "inmem:witness"

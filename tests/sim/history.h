@@ -13,7 +13,7 @@
 
 #include <stdio.h>
 
-#include "tools/check/history.h"
+#include "tests/check/history.h"
 
 enum history_class { HISTORY_ACCOUNT, HISTORY_COUNTER, HISTORY_LIST, HISTORY_REGISTER };
 

@@ -5,13 +5,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backup/restore/directory.h"
 #include "base/assert.h"
-#include "server/backup/restore/directory.h"
 #include "server/cluster/forming.h"
 #include "server/cluster/waiting.h"
-#include "server/lifecycle/run.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/transition.h"
+#include "state/lifecycle/run.h"
 #include "storage/disk/keyring.h"
 #include "tests/sim/check.h"
 #include "tests/sim/directory.h"

@@ -96,8 +96,8 @@ struct sim_host {
     enum exit_code exit_code;   /* of the last process that exited on its own */
     struct error exit_text;
     enum lifecycle_event_kind exit_event; /* with EXIT_CODE_RESTART */
-    bool was_stranded;     /* blank and leaderless at its exit (server/backup/standby/rejoin.h) */
-    bool has_damaged_copy; /* that process was a standby's, and could not open its data */
+    bool was_stranded;          /* blank and leaderless at its exit (server/standby/rejoin.h) */
+    bool has_damaged_copy;      /* that process was a standby's, and could not open its data */
     staged_restore_fn *restore; /* for --if-empty=restore */
     uint32_t
         compress_bytes_max; /* 0 by default, since scenarios fill logs and links with padding */

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "lock.pb-c.h"
-#include "server/keyspace/key_range.h"
+#include "state/keyspace/key_range.h"
 #include "tests/sim/check.h"
 #include "tests/sim/client_pool.h"
 

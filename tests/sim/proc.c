@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "server/backup/archiver/repository_job.h"
+#include "server/archiver/repository_job.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/fake_witness.h"

@@ -5,7 +5,7 @@
 #ifndef TESTS_SIM_SCENARIO_H
 #define TESTS_SIM_SCENARIO_H
 
-#include "server/members/membership_change.h"
+#include "state/members/membership_change.h"
 #include "tests/sim/scenario_run.h"
 
 enum { SCENARIO_SEEDS = 20, HEALING_INITIAL_MEMBERS = 3 };

@@ -1,8 +1,8 @@
 /* Archiving when some members cannot reach the repository, during compaction, and at shutdown. */
-#include "server/backup/archiver/archives.h"
+#include "server/archiver/archives.h"
 #include "server/cluster/change.h"
 #include "server/cluster/transfer.h"
-#include "server/members/epoch.h"
+#include "state/members/epoch.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
 

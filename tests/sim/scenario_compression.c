@@ -3,9 +3,9 @@
 
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"
-#include "server/keyspace/compressed.h"
 #include "server/node/replica/propose.h"
 #include "server/node/replica/state.h"
+#include "state/keyspace/compressed.h"
 #include "tests/sim/scenario.h"
 
 enum { PADDING_BYTES = 12 << 10 };

@@ -5,8 +5,8 @@
 #include <inttypes.h>
 
 #include "rpc.pb-c.h"
-#include "server/backup/standby/roll_forward.h"
 #include "server/node/inspect.h"
+#include "server/standby/roll_forward.h"
 #include "tests/sim/check.h"
 #include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"

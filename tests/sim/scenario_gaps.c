@@ -3,11 +3,11 @@
 
 #include "operations.pb-c.h"
 #include "server/api/api.h"
-#include "server/backup/standby/internal.h"
 #include "server/monitor/endpoints.h"
 #include "server/node/auth_state.h"
 #include "server/node/inspect.h"
 #include "server/node/min_point.h"
+#include "server/standby/internal.h"
 #include "tests/sim/check.h"
 #include "tests/sim/failover.h"
 #include "tests/sim/fake_repository.h"

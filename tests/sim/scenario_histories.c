@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "server/backup/archiver/archives.h"
+#include "server/archiver/archives.h"
 #include "server/cluster/admit.h"
 #include "server/cluster/forming.h"
 #include "tests/sim/fake_repository.h"

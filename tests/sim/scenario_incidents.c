@@ -1,7 +1,7 @@
 /* Incidents across elections, snapshots and power failures. */
 #include <stdio.h>
 
-#include "server/machine/incident.h"
+#include "state/machine/incident.h"
 #include "tests/sim/scenario.h"
 
 enum { KEYS = 60, DETECTION_MS = 10000 };

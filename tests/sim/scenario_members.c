@@ -4,9 +4,9 @@
 
 #include "server/cluster/change.h"
 #include "server/cluster/removal.h"
-#include "server/members/membership_change.h"
 #include "server/node/inspect.h"
 #include "server/node/replica/config.h"
+#include "state/members/membership_change.h"
 #include "tests/sim/scenario.h"
 
 enum { CHANGE_MS_MAX = 10000 };

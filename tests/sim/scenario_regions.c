@@ -1,11 +1,11 @@
 /* Failover to a second region, and the return of the first as its standby. */
 #include "operations.pb-c.h"
 #include "rpc.pb-c.h"
-#include "server/backup/standby/log_sender.h"
-#include "server/backup/standby/standby.h"
 #include "server/monitor/endpoints.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
+#include "server/standby/log_sender.h"
+#include "server/standby/standby.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"

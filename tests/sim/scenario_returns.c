@@ -1,11 +1,11 @@
 /* The first region is lost while one of its members lacks its data, and returns after the failover.
  * Nobody is left to replace or repair that member, so it must become a standby without help. */
+#include "backup/format/heartbeat.h"
+#include "backup/format/timelines.h"
 #include "operations.pb-c.h"
-#include "server/backup/format/heartbeat.h"
-#include "server/backup/format/timelines.h"
-#include "server/members/epoch.h"
 #include "server/node/inspect.h"
 #include "server/node/replica/repair.h"
+#include "state/members/epoch.h"
 #include "tests/sim/check.h"
 #include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"

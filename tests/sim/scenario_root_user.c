@@ -1,8 +1,8 @@
 /* Members that enable authentication themselves (--initial-root-password-file). */
 #include "auth.pb-c.h"
 #include "server/auth/password.h"
-#include "server/keyspace/auth.h"
 #include "server/node/inspect.h"
+#include "state/keyspace/auth.h"
 #include "tests/sim/scenario.h"
 
 enum { STEP_US = 50, STEPS_MAX = 200000 };

@@ -8,9 +8,9 @@
 
 #include "base/assert.h"
 #include "server/node/inspect.h"
+#include "tests/check/revision.h"
 #include "tests/sim/check.h"
 #include "tests/sim/run.h"
-#include "tools/check/revision.h"
 
 enum {
     STEP_US = 1000,

@@ -2,8 +2,8 @@
  * happen. */
 #include "server/cluster/change.h"
 #include "server/cluster/spare.h"
-#include "server/members/membership_change.h"
 #include "server/node/inspect.h"
+#include "state/members/membership_change.h"
 #include "tests/sim/scenario.h"
 
 enum { REPLACE_AFTER_MS = 10000, OFFER_MS = 1000, LONG_MS = 4 * REPLACE_AFTER_MS };

@@ -1,6 +1,6 @@
 /* Timelines and promotions: exactly one cluster results, and it has all the data. */
 #include "operations.pb-c.h"
-#include "server/backup/archiver/archives.h"
+#include "server/archiver/archives.h"
 #include "server/node/inspect.h"
 #include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"

@@ -2,8 +2,8 @@
  * that cannot reach the old cluster or the repository. */
 #include "maintenance.pb-c.h"
 #include "operations.pb-c.h"
-#include "server/backup/standby/standby.h"
 #include "server/monitor/endpoints.h"
+#include "server/standby/standby.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"

@@ -7,7 +7,7 @@
 
 #include "base/assert.h"
 #include "rpc/http/grpc_codec.h"
-#include "server/keyspace/key_range.h"
+#include "state/keyspace/key_range.h"
 #include "tests/sim/check.h"
 #include "tests/sim/client_pool.h"
 #include "tests/sim/exempt.h"

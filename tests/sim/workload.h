@@ -18,7 +18,7 @@
 #define TESTS_SIM_WORKLOAD_H
 
 #include "base/io.h"
-#include "tools/check/history.h"
+#include "tests/check/history.h"
 
 enum { WORKLOAD_BALANCE = 100, WORKLOAD_KEYS_MAX = 999 };
 

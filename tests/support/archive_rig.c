@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backup/format/timelines.h"
 #include "proto/entry.h"
-#include "server/backup/format/timelines.h"
 #include "storage/snapshot/format.h"
 #include "tests/support/loop_fixture.h"
 

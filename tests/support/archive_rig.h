@@ -4,8 +4,8 @@
 #ifndef TESTS_SUPPORT_ARCHIVE_RIG_H
 #define TESTS_SUPPORT_ARCHIVE_RIG_H
 
-#include "server/backup/format/catalog.h"
-#include "server/backup/restore/worker_pool.h"
+#include "backup/format/catalog.h"
+#include "backup/restore/worker_pool.h"
 
 enum { ARCHIVE_RIG_CLUSTER = 0xabc, ARCHIVE_RIG_HISTORY = 0xdef };
 

@@ -8,7 +8,7 @@
 #define TESTS_SUPPORT_HISTORY_MAKER_H
 
 #include "base/prng.h"
-#include "tools/check/history.h"
+#include "tests/check/history.h"
 
 enum { HISTORY_KEYS = 4, HISTORY_PROCESSES_MAX = 16 };
 

@@ -3,8 +3,8 @@
 #ifndef TESTS_SUPPORT_MACHINE_RIG_H
 #define TESTS_SUPPORT_MACHINE_RIG_H
 
-#include "server/keyspace/internal.h"
-#include "server/machine/internal.h"
+#include "state/keyspace/internal.h"
+#include "state/machine/internal.h"
 #include "tests/support/request_maker.h"
 #include "tests/support/store_rig.h"
 

@@ -1,6 +1,6 @@
 #include "tests/support/next_release.h"
 
-#include "server/machine/level.h"
+#include "state/machine/level.h"
 
 typeof(machine_level_max) __real_machine_level_max, __wrap_machine_level_max;
 typeof(machine_level_needed) __real_machine_level_needed, __wrap_machine_level_needed;

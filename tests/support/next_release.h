@@ -2,7 +2,7 @@
  *
  * It supports one feature level more than the product, and pretends that Replay is a command that
  * needs this level. Programs that are linked with NEXT_WRAP (tools/make/test.mk) get it in place of
- * server/machine/level.c. Do not send Replay to a member of the current release in a mixed cluster:
+ * state/machine/level.c. Do not send Replay to a member of the current release in a mixed cluster:
  * unlike a real old release, it would accept the command. */
 #ifndef TESTS_SUPPORT_NEXT_RELEASE_H
 #define TESTS_SUPPORT_NEXT_RELEASE_H

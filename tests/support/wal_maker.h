@@ -3,7 +3,7 @@
 #ifndef TESTS_SUPPORT_WAL_MAKER_H
 #define TESTS_SUPPORT_WAL_MAKER_H
 
-#include "server/backup/restore/etcd_log.h"
+#include "backup/restore/etcd_log.h"
 
 /* Zero-initialise it. Tests may damage `file` before they save it. */
 struct wal_maker {

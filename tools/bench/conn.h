@@ -20,11 +20,11 @@
 #include "base/io.h"
 #include "base/list.h"
 #include "base/slice.h"
+#include "client/socket.h"
 #include "rpc/http/http2_pool.h"
 #include "rpc/wire/addr.h"
 #include "tools/bench/session.h"
 #include "tools/bench/watch.h"
-#include "tools/client/socket.h"
 
 enum { BENCH_CALL_TEXT_BYTES = 160, BENCH_AUTHORITY_BYTES_MAX = 320 };
 

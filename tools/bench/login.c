@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "auth.pb-c.h"
-#include "tools/client/client.h"
+#include "client/client.h"
 
 enum { DIAL_MS = 2000, RESPONSE_BYTES_MAX = 64 << 10 };
 

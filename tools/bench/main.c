@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/secret.h"
 #include "tools/bench/flags.h"
 #include "tools/bench/limit.h"
 #include "tools/bench/plot.h"
 #include "tools/bench/report.h"
 #include "tools/bench/run.h"
-#include "tools/client/secret.h"
 
 static int failed(const char *why)
 {

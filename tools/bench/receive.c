@@ -3,9 +3,9 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "client/h2.h"
 #include "rpc/http/grpc_codec.h"
 #include "tools/bench/session_internal.h"
-#include "tools/client/h2.h"
 
 enum {
     WINDOW_UPDATE_BYTES = 1 << 30, /* half of the connection's window */

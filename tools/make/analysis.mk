@@ -9,7 +9,7 @@ compile_commands.json: $(GEN_H) ## the compilation database, for clangd and clan
 
 tidy: have-tidy ## run clang-tidy on the product, or on T='FILE DIRECTORY...'
 	+@$(BUILD) compile_commands.json
-	@find $(or $(T),$(PRODUCT) tools/library) -name '*.c' | xargs -P $$(nproc) -n 8 \
+	@find $(or $(T),$(PRODUCT)) -name '*.c' | xargs -P $$(nproc) -n 8 \
 		clang-tidy --quiet --extra-arg=-fno-caret-diagnostics
 
 test-clang: have-test-clang ## build the product and the tests with clang, and run the fast unit tests
@@ -29,7 +29,7 @@ test-musl: have-test-musl ## build with musl, as on Alpine, and run end-to-end t
 # ---- ThreadSanitizer ----
 
 # The unit tests that run the product's code on several threads.
-THREADED_TESTS := rpc/loop/jobs rpc/wire/stream server/backup/repository/exec \
+THREADED_TESTS := rpc/loop/jobs rpc/wire/stream backup/repository/exec \
 	storage/kv/concurrent storage/memory/memtable storage/memory/memtable_index \
 	storage/memory/memtable_order
 

@@ -100,7 +100,7 @@ $(B)/holdfastd: private ALL_LDFLAGS += -flto=auto
 endif
 endif
 
-PRODUCT := base proto raft storage rpc server $(addprefix tools/,client ctl bench check)
+PRODUCT := base proto raft storage rpc client state backup server tools/ctl tools/bench
 
 ifdef COVERAGE
 $(foreach directory,$(PRODUCT),$(B)/obj/$(directory)/%.o): private ALL_CFLAGS += --coverage
@@ -136,12 +136,11 @@ PROTOS   := $(wildcard proto/*.proto)
 GEN_H    := $(PROTOS:proto/%.proto=$(B)/gen/%.pb-c.h)
 GEN_O    := $(GEN_H:.h=.o)
 DAEMON_O := $(call objects,server/daemon/main.c storage/store/lmdb_calls.c)
-LIB_O    := $(filter-out $(DAEMON_O),$(call objects,base proto raft storage rpc server))
+LIB_O    := $(filter-out $(DAEMON_O),$(call objects,base proto raft storage rpc client/*.c state backup server))
 LIB      := $(B)/libholdfast.a
-CLIENT_O := $(call objects,tools/client)
 CTL_O    := $(call objects,tools/ctl)
 BENCH_O  := $(call objects,tools/bench)
-CHECK_O  := $(call objects,tools/check)
+CHECK_O  := $(call objects,tests/check)
 
 $(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h: proto/%.proto
 	@mkdir -p $(@D)
@@ -181,20 +180,20 @@ $(LIB): $(LIB_O) $(GEN_O) $(LLHTTP_O)
 $(B)/holdfastd: $(DAEMON_O) $(LIB)
 	$(LINK)
 
-$(B)/holdfastctl: $(CTL_O) $(CLIENT_O) $(LIB)
+$(B)/holdfastctl: $(CTL_O) $(LIB)
 	$(LINK)
 
 # holdfastctl has etcdutl's commands, too. Scripts call it by this name.
 $(B)/etcdutl: $(B)/holdfastctl
 	$(Q)ln -sf holdfastctl $@
 
-$(B)/holdfast-bench: $(BENCH_O) $(CLIENT_O) $(LIB)
+$(B)/holdfast-bench: $(BENCH_O) $(LIB)
 	$(LINK)
 
 $(B)/holdfast-check: $(CHECK_O) $(LIB)
 	$(LINK)
 
-$(B)/holdfast-demo: $(call objects,tools/demo) $(CLIENT_O) $(LIB)
+$(B)/holdfast-demo: $(call objects,examples/demo) $(LIB)
 	$(LINK)
 
 .PHONY: binaries

@@ -137,7 +137,7 @@ $(B)/tests/interop/age/open: $(call objects,tests/interop/age) $(LIB)
 conformance-age: $(B)/tests/interop/age/open
 	@tests/interop/age/run $<
 
-conformance-s3: $(B)/tests/unit/server-backup
+conformance-s3: $(B)/tests/unit/backup
 	@tests/interop/s3/run $<
 
 $(addprefix conformance-,patroni vitess kubernetes apiserver programs tls h2spec): conformance-%:

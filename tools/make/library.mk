@@ -1,11 +1,11 @@
-# The C client library (tools/library), in $(B)/lib. $(LIB) is the programs' internal archive.
+# The C client library (client/library), in $(B)/lib. $(LIB) is the programs' internal archive.
 
 # The ABI is experimental, so each minor release has its own.
 SONAME := libholdfast.so.$(basename $(firstword $(subst -, ,$(VERSION))))
 OBJCOPY ?= $(shell $(CC) -print-prog-name=objcopy)
 
-PUBLIC_C := $(sort $(wildcard tools/library/*.c)) \
-	$(patsubst %,tools/client/%.c,client dial h2 h2_call keep_alive methods_core socket stream watcher) \
+PUBLIC_C := $(sort $(wildcard client/library/*.c)) \
+	$(patsubst %,client/%.c,client dial h2 h2_call keep_alive methods_core socket stream watcher) \
 	$(patsubst %,rpc/wire/%.c,tls tls_chain tls_context tls_files tls_limits) \
 	$(patsubst %,base/%.c,arena buffer error number thread timer) proto/etcd_error.c proto/pb_depth.c
 PUBLIC_O := $(PUBLIC_C:%.c=$(B)/obj/pic/%.o) $(patsubst %,$(B)/obj/pic/%.pb-c.o,auth kv lease rpc user watch)
@@ -19,7 +19,7 @@ $(B)/obj/pic/%.pb-c.o: $(B)/gen/%.pb-c.c $(GEN_H) $(SETTINGS)
 
 $(B)/obj/pic/%.o: %.c $(SETTINGS) | $(GEN_H)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(ALL_CPPFLAGS) $(ALL_CFLAGS) $(PIC) -include tools/library/embedded.h -MMD -MP -c -o $@ $<
+	$(Q)$(CC) $(ALL_CPPFLAGS) $(ALL_CFLAGS) $(PIC) -include client/library/embedded.h -MMD -MP -c -o $@ $<
 
 # One object in which all other names are local, so that they cannot collide with an application's.
 $(B)/obj/pic/holdfast.o: $(PUBLIC_O) tools/make/library.mk

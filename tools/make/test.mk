@@ -52,7 +52,7 @@ support = $(call objects,$(patsubst %,tests/support/%.c,$(1)))
 without_main = $(filter-out %/main.o,$(1))
 
 SUPPORT_O := $(call objects,tests/support)
-SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O) $(CTL_O)) $(CLIENT_O)
+SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O) $(CTL_O))
 # The simulator intercepts LMDB's commits and directory operations (tests/sim/disk.c), so that those
 # of a crashed process have no effect, and one blocking use of the network (tests/sim/host_join.c).
 SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir -Wl,--wrap=peer_join_request
@@ -77,16 +77,17 @@ $(foreach directory,$(UNIT_DIRECTORIES),$(eval $(call unit_program,$(directory))
 $(B)/obj/tests/unit/%.o: private ALL_CFLAGS += -O0 -U_FORTIFY_SOURCE -fno-sanitize=undefined \
 	$(if $(IS_CLANG),,--param=asan-instrumentation-with-call-threshold=0)
 
-$(B)/tests/unit/tools: $(call without_main,$(CTL_O) $(BENCH_O) $(CHECK_O))
+$(B)/tests/unit/tools: $(call without_main,$(CTL_O) $(BENCH_O))
+$(B)/tests/unit/check: $(call without_main,$(CHECK_O))
 $(B)/tests/unit/sim: $(call without_main,$(SIM_O))
 $(B)/tests/unit/sim: private ALL_LDFLAGS += $(SIM_WRAP)
-$(B)/tests/unit/server-machine $(B)/tests/unit/sim: private ALL_LDFLAGS += $(NEXT_WRAP)
-$(B)/tests/unit/server-machine $(B)/tests/unit/sim: $(NEXT_O)
+$(B)/tests/unit/state $(B)/tests/unit/sim: private ALL_LDFLAGS += $(NEXT_WRAP)
+$(B)/tests/unit/state $(B)/tests/unit/sim: $(NEXT_O)
 # Relocation and unused libraries would otherwise dominate the start of each test. ASan intercepts
 # crypt_r, which makes libcrypt look unused.
 $(UNIT): private ALL_LDFLAGS += -no-pie -lcrypt -Wl,--as-needed
 $(UNIT): private ALL_LDLIBS := $(LIB) $(ALL_LDLIBS) -lcriterion
-$(UNIT): $(call support,criterion_start) $(B)/tests/libsupport.a $(CLIENT_O) $(LIB)
+$(UNIT): $(call support,criterion_start) $(B)/tests/libsupport.a $(LIB)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/libsupport.a $(ALL_LDLIBS)
 
@@ -130,7 +131,7 @@ $(B)/tests/faultfs/faultfs: private ALL_LDLIBS := -lfuse3
 $(B)/tests/faultfs/faultfs: $(call objects,tests/faultfs)
 	$(LINK)
 
-$(B)/tests/e2e/writers: $(call objects,tests/e2e/writers.c) $(CLIENT_O) $(LIB)
+$(B)/tests/e2e/writers: $(call objects,tests/e2e/writers.c) $(LIB)
 	$(LINK)
 
 NEXT := $(B)/next/holdfastd $(B)/next/holdfastctl
@@ -138,13 +139,13 @@ $(NEXT): private ALL_LDFLAGS += $(NEXT_WRAP)
 $(B)/next/holdfastd: $(DAEMON_O) $(NEXT_O) $(call objects,tests/e2e/next_release.c) $(LIB)
 	$(LINK)
 
-$(B)/next/holdfastctl: $(CTL_O) $(CLIENT_O) $(NEXT_O) $(call objects,tests/e2e/next_release.c) $(LIB)
+$(B)/next/holdfastctl: $(CTL_O) $(NEXT_O) $(call objects,tests/e2e/next_release.c) $(LIB)
 	$(LINK)
 
 $(B)/jepsen/wire: $(call objects,jepsen/wire.c) $(LIB)
 	$(LINK)
 
-$(B)/jepsen/load: $(call objects,jepsen/load) $(B)/lib/libholdfast.a $(CLIENT_O) $(LIB)
+$(B)/jepsen/load: $(call objects,jepsen/load) $(B)/lib/libholdfast.a $(LIB)
 	$(LINK)
 
 $(B)/jepsen/%.so: jepsen/%.c

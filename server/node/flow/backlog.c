@@ -1,8 +1,8 @@
 #include "server/node/flow/backlog.h"
 
 #include "base/number.h"
-#include "server/keyspace/check.h"
-#include "server/machine/machine.h"
+#include "state/keyspace/check.h"
+#include "state/machine/machine.h"
 
 enum {
     GROWTH_BYTES = 64 << 20,    /* possible store growth before the entry is applied */

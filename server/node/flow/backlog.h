@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "server/keyspace/cost.h"
+#include "state/keyspace/cost.h"
 
 enum {
     BACKLOG_LOG_BYTES_MAX = 32 << 20,

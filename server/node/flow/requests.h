@@ -20,8 +20,8 @@
 
 #include "base/io.h"
 #include "base/map.h"
-#include "server/keyspace/cost.h"
-#include "server/machine/machine.h"
+#include "state/keyspace/cost.h"
+#include "state/machine/machine.h"
 
 enum request_state { REQUEST_IDLE, REQUEST_QUEUED, REQUEST_SENT, REQUEST_BACKGROUND };
 
@@ -29,7 +29,7 @@ struct request {
     struct slice command;      /* an encoded holdfastpb.Command */
     struct keyspace_cost cost; /* of a client's command */
     bool is_compressible; /* the node may replace the command's bytes with their compressed form */
-    /* The user, and the auth epoch at which it was checked (server/keyspace/access.h). Epoch 0
+    /* The user, and the auth epoch at which it was checked (state/keyspace/access.h). Epoch 0
      * marks the member's own request, which is neither charged nor paced, so clients must not be
      * able to control the size or number of those. */
     struct slice user;
@@ -101,7 +101,7 @@ void requests_on_failed(struct requests *set, uint64_t id, uint64_t term, enum e
 struct request *requests_find(const struct requests *set, uint64_t id);
 
 /* Records that the request's entry is running as a background delete, which later entries may
- * overtake (server/keyspace/background_delete.h). The request is not lost, whatever is applied
+ * overtake (state/keyspace/background_delete.h). The request is not lost, whatever is applied
  * next. */
 void requests_on_background(struct requests *set, struct request *request);
 

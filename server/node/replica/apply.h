@@ -33,7 +33,7 @@ void node_apply_on_flushed(struct node *node);
 
 /* Returns how many memtables a pending entry may fill before it spills (machine.h). Spilling makes
  * all other entries wait for two flushes, so this is two, unless a running flush is using that
- * memory or the other entries can overtake it (server/keyspace/background_delete.h). */
+ * memory or the other entries can overtake it (state/keyspace/background_delete.h). */
 uint32_t node_apply_spill_memtables(const struct node *node);
 
 extern const struct node_module node_apply_module;

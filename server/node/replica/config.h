@@ -5,8 +5,8 @@
 
 #include "base/log.h"
 #include "rpc/peer/peer.h"
-#include "server/members/membership.h"
 #include "server/node/replica/module.h"
+#include "state/members/membership.h"
 
 /* Call when the configuration in force has changed or has been committed. */
 void node_config_refresh(struct node *node);

@@ -4,8 +4,8 @@
 #define SERVER_NODE_REPLICA_CORE_H
 
 #include "base/error.h"
+#include "base/exit_code.h"
 #include "raft/raft.h"
-#include "server/node/exit_code.h"
 #include "server/node/replica/module.h"
 
 struct journal_recovery;

@@ -1,8 +1,8 @@
 /* The entries and terms of the log, whether or not they are applied. */
 #include "base/number.h"
-#include "server/members/epoch.h"
 #include "server/node/node.h"
 #include "server/node/replica/state.h"
+#include "state/members/epoch.h"
 
 const struct raft_entry *node_log_any_entry(const struct node *node, uint64_t index)
 {

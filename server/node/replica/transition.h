@@ -1,4 +1,4 @@
-/* transition.h: how a running node changes its record (server/lifecycle/record.h).
+/* transition.h: how a running node changes its record (state/lifecycle/record.h).
  *
  * Updates are written one at a time, in order, and node->record changes only once they are
  * durable. The first transition that needs a restart is final.
@@ -9,8 +9,8 @@
 #ifndef SERVER_NODE_REPLICA_TRANSITION_H
 #define SERVER_NODE_REPLICA_TRANSITION_H
 
-#include "server/lifecycle/rule.h"
 #include "server/node/replica/module.h"
+#include "state/lifecycle/rule.h"
 
 /* It must stay valid, along with its event, until `done` is called. */
 struct record_update {
@@ -31,7 +31,7 @@ const struct node_record *node_record_of(const struct node *node);
 /* For the steps of node_open up to after_recovery, which change node->record directly. Blocks. */
 enum exit_code node_record_save(struct node *node, struct error *error) MUST_USE;
 
-/* Describes an error of server/lifecycle, and returns its exit code. */
+/* Describes an error of state/lifecycle, and returns its exit code. */
 enum exit_code node_directory_error(const char *member_dir, int err, struct error *error);
 
 /* Halts the node at once, commits the event's transition, and reports EXIT_CODE_RESTART to

@@ -1,9 +1,9 @@
 #include "server/node/replica/write_policy.h"
 
 #include "base/rate_limit.h"
-#include "server/keyspace/users.h"
 #include "server/node/replica/flush.h"
 #include "server/node/replica/state.h"
+#include "state/keyspace/users.h"
 
 enum {
     THROTTLE_RETRY_MS = 5,

@@ -6,8 +6,8 @@
 #include "base/assert.h"
 #include "base/utf8.h"
 #include "rpc/http/json_scan.h"
-#include "server/keyspace/users.h"
 #include "server/node/inspect.h"
+#include "state/keyspace/users.h"
 #include "tests/fuzz/member/harness.h"
 
 /* Base64, as in JSON requests. */

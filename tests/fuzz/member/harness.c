@@ -10,12 +10,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/format/keys.h"
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/log.h"
 #include "rpc/wire/addr.h"
 #include "server/auth/password.h"
-#include "server/backup/format/keys.h"
 #include "storage/disk/keyring.h"
 #include "tests/support/fake_io.h"
 #include "tests/support/store_rig.h"

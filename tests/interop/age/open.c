@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "server/backup/format/age_stream.h"
+#include "backup/format/age_stream.h"
 
 enum { FILE_BYTES_MAX = 64 << 20 };
 

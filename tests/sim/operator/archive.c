@@ -4,14 +4,14 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "backup/format/timelines.h"
+#include "backup/restore/directory.h"
+#include "backup/restore/fallback.h"
+#include "backup/restore/merge.h"
+#include "backup/restore/prune.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/format/timelines.h"
-#include "server/backup/restore/directory.h"
-#include "server/backup/restore/fallback.h"
-#include "server/backup/restore/merge.h"
-#include "server/backup/restore/prune.h"
 #include "server/daemon/staged_restore.h"
-#include "server/members/membership_change.h"
+#include "state/members/membership_change.h"
 #include "storage/kv/kv.h"
 #include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"

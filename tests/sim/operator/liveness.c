@@ -1,8 +1,8 @@
 /* L1 under the operator: whatever has been done before, the members of a healthy majority must
  * answer writes, unless one of the exceptions in docs/internals/invariants.md applies. Unlike the
  * phase in tests/sim/majority.h, this runs at every step, and adds no faults of its own. */
-#include "server/members/epoch.h"
 #include "server/node/replica/config.h"
+#include "state/members/epoch.h"
 #include "tests/sim/exempt.h"
 #include "tests/sim/operator/world.h"
 

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "server/machine/succession.h"
-#include "server/members/epoch.h"
+#include "state/machine/succession.h"
+#include "state/members/epoch.h"
 #include "tests/sim/exempt.h"
 #include "tests/sim/host.h"
 

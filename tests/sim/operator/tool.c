@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "client/client.h"
 #include "tests/sim/fake_repository.h"
-#include "tools/client/client.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
 
@@ -140,7 +140,7 @@ static uint32_t node_of(const char *endpoint)
     return (uint32_t)strtoul(address + sizeof network - 1, NULL, 10) - 1;
 }
 
-/* Retries as tools/client/client.h describes. */
+/* Retries as client/client.h describes. */
 bool __wrap_client_call(struct connection *c, const struct client_method *method,
                         const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                         struct client_error *ret_error)

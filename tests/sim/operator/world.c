@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backup/format/marker.h"
 #include "base/buffer.h"
 #include "base/number.h"
-#include "server/backup/format/marker.h"
 #include "tests/sim/fake_repository.h"
 
 enum {

@@ -10,7 +10,7 @@
 #ifndef TESTS_SIM_OPERATOR_WORLD_H
 #define TESTS_SIM_OPERATOR_WORLD_H
 
-#include "server/backup/restore/recovery_target.h"
+#include "backup/restore/recovery_target.h"
 #include "tests/sim/directory.h"
 #include "tests/sim/disk_copy.h"
 #include "tests/sim/operator/oracle.h"

@@ -2,12 +2,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tests/check/checker.h"
+#include "tests/check/load.h"
 #include "tests/sim/history.h"
 #include "tests/sim/workload.h"
 #include "tests/support/etcd_fake.h"
 #include "tests/support/loop_fixture.h"
-#include "tools/check/checker.h"
-#include "tools/check/load.h"
 
 enum { ENDPOINTS = 3, TURN_MS = 2 };
 

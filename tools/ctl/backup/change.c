@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "server/backup/restore/recovery_target.h"
+#include "backup/restore/recovery_target.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/kubernetes/value.h"
 

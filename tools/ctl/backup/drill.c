@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "server/backup/restore/recovery.h"
-#include "server/backup/restore/snapshot_restore.h"
+#include "backup/restore/recovery.h"
+#include "backup/restore/snapshot_restore.h"
 #include "storage/disk/layout.h"
 #include "tools/ctl/backup/drill_server.h"
 #include "tools/ctl/backup/target.h"
@@ -39,7 +39,7 @@ static void result_print(struct output *o, const struct recovery_result *result,
                 took.responded_ms / 1000, took.responded_ms % 1000 / 100);
 }
 
-/* Replay also verifies the state against the cluster's hashes (server/backup/restore/replay.h). */
+/* Replay also verifies the state against the cluster's hashes (backup/restore/replay.h). */
 static bool drill(struct source *s, struct output *o, struct ctl_error *ret_error)
 {
     struct plan plan;

@@ -7,9 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "backup/restore/directory.h"
+#include "client/methods.h"
 #include "cluster.pb-c.h"
-#include "server/backup/restore/directory.h"
-#include "tools/client/methods.h"
 #include "tools/ctl/cli/program.h"
 
 enum { POLL_MS = 20, TIMEOUT_MS = 10 * 60 * 1000 };

@@ -2,9 +2,9 @@
  * the log, so compaction does not affect them. */
 #include <stdlib.h>
 
+#include "backup/restore/timestamps.h"
 #include "base/arena.h"
 #include "base/array.h"
-#include "server/backup/restore/timestamps.h"
 #include "tools/ctl/backup/change.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"

@@ -1,5 +1,5 @@
 /* key_files.h: what `backup init` and `backup rotate-keys` share: their flags, showing a new
- * recovery key, and writing key files (server/backup/format/keys.h).
+ * recovery key, and writing key files (backup/format/keys.h).
  *
  * Owner:    the caller, who wipes every struct backup_keys after use.
  * Thread:   main; blocking.
@@ -8,7 +8,7 @@
 #ifndef TOOLS_CTL_BACKUP_KEY_FILES_H
 #define TOOLS_CTL_BACKUP_KEY_FILES_H
 
-#include "server/backup/format/keys.h"
+#include "backup/format/keys.h"
 #include "tools/ctl/cli/run.h"
 
 extern const struct flag key_files_members_flag, key_files_recipient_flag, key_files_standby_flag;

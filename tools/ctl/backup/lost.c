@@ -8,13 +8,13 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "backup/format/demotion_record.h"
+#include "backup/format/heartbeat.h"
+#include "backup/format/tail.h"
+#include "backup/format/timeline_set.h"
 #include "base/buffer.h"
 #include "base/number.h"
-#include "server/backup/format/demotion_record.h"
-#include "server/backup/format/heartbeat.h"
-#include "server/backup/format/tail.h"
-#include "server/backup/format/timeline_set.h"
-#include "server/members/epoch.h"
+#include "state/members/epoch.h"
 #include "storage/kv/changes.h"
 #include "tools/ctl/backup/change.h"
 #include "tools/ctl/backup/source.h"

@@ -5,7 +5,7 @@
 
 #include "rpc/loop/loop.h"
 #include "server/daemon/options.h"
-#include "server/lifecycle/record.h"
+#include "state/lifecycle/record.h"
 #include "tools/ctl/cli/program.h"
 
 const struct flag new_member_data_dir_flag =

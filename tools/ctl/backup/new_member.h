@@ -2,7 +2,7 @@
 #ifndef TOOLS_CTL_BACKUP_NEW_MEMBER_H
 #define TOOLS_CTL_BACKUP_NEW_MEMBER_H
 
-#include "server/backup/restore/directory.h"
+#include "backup/restore/directory.h"
 #include "storage/disk/layout.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/run.h"

@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "server/backup/repository/repository.h"
+#include "backup/repository/repository.h"
 #include "tools/ctl/cli/output.h"
 
 void object_lock_print(struct repository *repository, struct output *o)

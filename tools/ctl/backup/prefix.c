@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "backup/restore/recovery.h"
 #include "base/arena.h"
 #include "base/assert.h"
-#include "server/backup/restore/recovery.h"
-#include "tools/client/methods.h"
+#include "client/methods.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/kubernetes/undelete.h"

@@ -1,11 +1,11 @@
 /* backup prune: removes the files that the retention policy no longer needs, and packs log segments
  * into segment bundles. */
-#include "server/backup/restore/prune.h"
+#include "backup/restore/prune.h"
 
 #include <sys/time.h>
 
+#include "backup/restore/merge.h"
 #include "base/number.h"
-#include "server/backup/restore/merge.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
 

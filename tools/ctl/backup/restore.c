@@ -4,12 +4,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backup/format/heartbeat.h"
+#include "backup/format/restore_point.h"
+#include "backup/format/timelines.h"
+#include "backup/restore/recovery.h"
+#include "backup/restore/snapshot_restore.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/format/heartbeat.h"
-#include "server/backup/format/restore_point.h"
-#include "server/backup/format/timelines.h"
-#include "server/backup/restore/recovery.h"
-#include "server/backup/restore/snapshot_restore.h"
 #include "tools/ctl/backup/new_member.h"
 #include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/backup/services.h"

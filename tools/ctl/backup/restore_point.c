@@ -1,13 +1,13 @@
 /* backup mark: creates a restore point, which is exempt from pruning, and optionally backs up other
  * services under the same name. */
-#include "server/backup/format/restore_point.h"
+#include "backup/format/restore_point.h"
 
 #include <inttypes.h>
 #include <sys/time.h>
 
 #include "base/clock.h"
 #include "operations.pb-c.h"
-#include "server/members/epoch.h"
+#include "state/members/epoch.h"
 #include "tools/ctl/backup/services.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/backup/target.h"

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "server/backup/repository/command.h"
+#include "backup/repository/command.h"
 
 const struct flag backup_services_flag = FLAG(
     "services", FLAG_TEXT, "", "file listing the backup and restore commands of other services");

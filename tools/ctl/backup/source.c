@@ -7,11 +7,11 @@
 #include <string.h>
 #include <sys/time.h>
 
+#include "backup/format/verification.h"
+#include "backup/restore/fallback.h"
+#include "backup/restore/snapshot_restore.h"
+#include "backup/restore/trust.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/format/verification.h"
-#include "server/backup/restore/fallback.h"
-#include "server/backup/restore/snapshot_restore.h"
-#include "server/backup/restore/trust.h"
 
 const struct flag source_repository_flag =
     FLAG("repository", FLAG_TEXT, "", "repository URL, as in holdfastd --backup-repository");

@@ -5,11 +5,11 @@
 #ifndef TOOLS_CTL_BACKUP_SOURCE_H
 #define TOOLS_CTL_BACKUP_SOURCE_H
 
+#include "backup/restore/directory.h"
+#include "backup/restore/redo.h"
+#include "backup/restore/verify.h"
+#include "backup/restore/worker_pool.h"
 #include "base/error.h"
-#include "server/backup/restore/directory.h"
-#include "server/backup/restore/redo.h"
-#include "server/backup/restore/verify.h"
-#include "server/backup/restore/worker_pool.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/cli/run.h"
@@ -52,7 +52,7 @@ void source_record_verification(const struct source *s, uint64_t restore_ms);
 uint64_t source_now_ms(void); /* wall clock */
 
 /* Opens the archive given by --repository, --keys, --allow-unverified, --cluster and --timeline.
- * Warns if the backup cannot be authenticated (server/backup/restore/trust.h). The caller must call
+ * Warns if the backup cannot be authenticated (backup/restore/trust.h). The caller must call
  * source_close even on failure. */
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error) MUST_USE;
 void source_close(struct source *s);
@@ -68,7 +68,7 @@ bool source_open_parent(struct source *s, uint64_t *ret_index, bool *ret_found,
 bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHeader *header,
                           struct ctl_error *ret_error) MUST_USE;
 
-/* Parses a recovery target; see server/backup/restore/recovery_target.h. */
+/* Parses a recovery target; see backup/restore/recovery_target.h. */
 bool source_recovery_target(const char *text, struct recovery_target *ret_target,
                             struct ctl_error *ret_error) MUST_USE;
 

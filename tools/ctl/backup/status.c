@@ -2,10 +2,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "backup/format/restore_point.h"
+#include "backup/format/verification.h"
+#include "backup/restore/verify.h"
 #include "base/number.h"
-#include "server/backup/format/restore_point.h"
-#include "server/backup/format/verification.h"
-#include "server/backup/restore/verify.h"
 #include "tools/ctl/backup/object_lock.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"

@@ -11,7 +11,7 @@
 #include "base/assert.h"
 #include "base/number.h"
 #include "base/thread.h"
-#include "tools/client/stream.h"
+#include "client/stream.h"
 
 enum client_renew_end ctl_keep_alive(
     const struct ctl *ctl, int64_t id, int stop_fd,

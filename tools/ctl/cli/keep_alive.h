@@ -2,11 +2,11 @@
  *
  * Owner:    the caller closes its session, which stops the renewals and lets the lease expire.
  * Thread:   ctl_keep_alive runs on its caller's thread; a session renews on its own thread.
- * Errors:   as in tools/client/keep_alive.h. */
+ * Errors:   as in client/keep_alive.h. */
 #ifndef TOOLS_CTL_CLI_KEEP_ALIVE_H
 #define TOOLS_CTL_CLI_KEEP_ALIVE_H
 
-#include "tools/client/keep_alive.h"
+#include "client/keep_alive.h"
 #include "tools/ctl/cli/run.h"
 
 /* Renews the lease three times per TTL, until on_renewed returns false or stop_fd (-1: none)

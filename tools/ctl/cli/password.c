@@ -8,7 +8,7 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
-#include "tools/client/secret.h"
+#include "client/secret.h"
 
 bool ctl_password_prompt(const char *prompt, char *ret_password, struct ctl_error *ret_error)
 {

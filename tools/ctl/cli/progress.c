@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "base/number.h"
-#include "tools/client/client.h"
+#include "client/client.h"
 
 enum { BAR_WIDTH = 30, DRAW_EVERY_MS = 100 };
 

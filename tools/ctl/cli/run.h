@@ -11,8 +11,8 @@
 
 #include <stdio.h>
 
+#include "client/client.h"
 #include "proto/pb_value.h"
-#include "tools/client/client.h"
 #include "tools/ctl/cli/args.h"
 #include "tools/ctl/cli/global_flags.h"
 

@@ -1,8 +1,8 @@
-/* watcher.h: opens a watcher (tools/client/watcher.h) with a client of its own. */
+/* watcher.h: opens a watcher (client/watcher.h) with a client of its own. */
 #ifndef TOOLS_CTL_CLI_WATCHER_H
 #define TOOLS_CTL_CLI_WATCHER_H
 
-#include "tools/client/watcher.h"
+#include "client/watcher.h"
 #include "tools/ctl/cli/run.h"
 
 enum { CTL_WATCH_COUNT_MAX = 1024 };

@@ -1,4 +1,4 @@
-/* data-dir show and accept: read and amend the node record (server/lifecycle/record.h). */
+/* data-dir show and accept: read and amend the node record (state/lifecycle/record.h). */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "rpc/loop/plain_files.h"
-#include "server/lifecycle/record.h"
+#include "state/lifecycle/record.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
 

@@ -1,4 +1,4 @@
-/* fence.h: reads and lifts the fence of the cluster at --endpoints (server/machine/succession.h).
+/* fence.h: reads and lifts the fence of the cluster at --endpoints (state/machine/succession.h).
  *
  * Thread:   the command's; every function blocks. */
 #ifndef TOOLS_CTL_CLUSTER_FENCE_H

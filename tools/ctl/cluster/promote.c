@@ -1,7 +1,7 @@
 /* standby promote: fails over to a standby. */
 #include <inttypes.h>
 
-#include "server/machine/succession.h"
+#include "state/machine/succession.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/region.h"
 #include "tools/ctl/cluster/old_cluster.h"

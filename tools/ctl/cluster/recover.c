@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "backup/restore/trust.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/restore/trust.h"
 #include "server/daemon/data_dir_info.h"
 #include "storage/disk/operator_keys.h"
 #include "tools/ctl/backup/source.h"

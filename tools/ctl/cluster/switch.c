@@ -5,9 +5,9 @@
  * and only one can, so an abort is safe at any moment and needs no contact with the standby. */
 #include <inttypes.h>
 
+#include "backup/format/heartbeat.h"
 #include "raft/types.h"
-#include "server/backup/format/heartbeat.h"
-#include "server/members/epoch.h"
+#include "state/members/epoch.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/region.h"
 #include "tools/ctl/cluster/fence.h"

@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
-#include "tools/client/stream.h"
+#include "client/stream.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/kv_printer.h"
 #include "tools/ctl/etcd/requests.h"

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "tools/client/stream.h"
+#include "client/stream.h"
 #include "tools/ctl/cli/keep_alive.h"
 #include "tools/ctl/cli/program.h"
 #include "tools/ctl/commands.h"

@@ -9,9 +9,9 @@
 
 #include "base/assert.h"
 #include "base/file_system.h"
+#include "client/stream.h"
 #include "rpc/loop/plain_files.h"
 #include "storage/snapshot/trailer.h"
-#include "tools/client/stream.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/commands.h"

@@ -1,5 +1,5 @@
 /* snapshot restore: creates a new member's data directory from a snapshot file. */
-#include "server/backup/restore/snapshot_restore.h"
+#include "backup/restore/snapshot_restore.h"
 
 #include <inttypes.h>
 #include <unistd.h>

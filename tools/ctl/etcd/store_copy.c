@@ -7,9 +7,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "backup/restore/wait.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/restore/wait.h"
-#include "server/keyspace/lease_rows.h"
+#include "state/keyspace/lease_rows.h"
 #include "storage/snapshot/export.h"
 #include "storage/store/copy.h"
 

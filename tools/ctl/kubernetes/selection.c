@@ -5,7 +5,7 @@
 
 #include "base/array.h"
 #include "base/buffer.h"
-#include "tools/client/methods.h"
+#include "client/methods.h"
 #include "tools/ctl/cli/text.h"
 
 #define DEFINITIONS "apiextensions.k8s.io/customresourcedefinitions"

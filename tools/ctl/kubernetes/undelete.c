@@ -5,7 +5,7 @@
 
 #include "base/buffer.h"
 #include "base/clock.h"
-#include "tools/client/methods.h"
+#include "client/methods.h"
 #include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"

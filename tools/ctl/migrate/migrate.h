@@ -16,8 +16,8 @@
 #define TOOLS_CTL_MIGRATE_MIGRATE_H
 
 #include "base/arena.h"
+#include "client/stream.h"
 #include "operations.pb-c.h"
-#include "tools/client/stream.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/run.h"
 #include "watch.pb-c.h"

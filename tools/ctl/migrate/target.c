@@ -1,4 +1,4 @@
-/* The target of a migration: its fencing token (server/keyspace/migration.h), its health and its
+/* The target of a migration: its fencing token (state/keyspace/migration.h), its health and its
  * compactions. */
 #include <errno.h>
 #include <inttypes.h>

@@ -5,9 +5,9 @@
  * cannot read the backup. */
 #include <unistd.h>
 
-#include "server/backup/format/marker.h"
-#include "server/backup/repository/probe.h"
-#include "server/backup/restore/trust.h"
+#include "backup/format/marker.h"
+#include "backup/repository/probe.h"
+#include "backup/restore/trust.h"
 #include "tools/ctl/backup/key_files.h"
 #include "tools/ctl/backup/object_lock.h"
 #include "tools/ctl/backup/source.h"

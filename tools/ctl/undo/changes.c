@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "tools/client/stream.h"
+#include "client/stream.h"
 #include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/cluster/state.h"
 

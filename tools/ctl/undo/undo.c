@@ -2,8 +2,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "backup/restore/time_spec.h"
 #include "base/number.h"
-#include "server/backup/restore/time_spec.h"
 #include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"

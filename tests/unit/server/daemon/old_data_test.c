@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "rpc/loop/plain_files.h"
-#include "server/lifecycle/record.h"
+#include "state/lifecycle/record.h"
 
 static char dir[] = "/tmp/old-data-XXXXXX";
 

@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
-#include "tools/client/h2.h"
+#include "client/h2.h"
 #include "tools/ctl/cli/text.h"
 
 typedef void print_fn(FILE *out, struct slice bytes);

@@ -1,0 +1,125 @@
+/* catalog.h: an index of the base backups and log files that a repository holds for a cluster,
+ * built without reading their content.
+ *
+ * Owner:    the caller (embedded); catalog_done frees what it holds.
+ * Thread:   one at a time; blocking.
+ * Bounds:   memory: 32 bytes per log file, and twice that during sorting. Members and standbys set
+ *           a window, which limits the total to 128 MiB.
+ * Errors:   false; `error` names the object, or lists the available choices. */
+#ifndef BACKUP_FORMAT_CATALOG_H
+#define BACKUP_FORMAT_CATALOG_H
+
+#include "backup/format/fetch.h"
+#include "base/error.h"
+
+struct catalog_segment {
+    struct path_log file;
+    uint64_t bytes;        /* stored size */
+    uint64_t signed_index; /* the last entry according to its header; 0: not read yet */
+};
+
+/* For a reader that needs no entries before from_index. Once files_max files are listed, the
+ * catalog drops older ones. It fails if that does not help, or if no signed file supersedes them.
+ * If zeroed, covers the whole log, up to REPOSITORY_LIST_OBJECTS_MAX files. */
+struct catalog_window {
+    uint64_t from_index;
+    size_t files_max; /* a power of two, at least 16 */
+};
+
+static inline struct catalog_window catalog_window_from(uint64_t index)
+{
+    return (struct catalog_window){ .from_index = index, .files_max = 1 << 21 };
+}
+
+struct catalog {
+    struct repository *repository;
+    struct error *error;
+    struct timeline_record timeline;
+    struct catalog_window window;
+    bool is_chosen;                     /* the caller named the timeline */
+    bool is_empty;                      /* the repository has no cluster */
+    bool is_ambiguous;                  /* there are several clusters, and the caller named none */
+    struct timeline_id newer;           /* a newer timeline without a base backup; name "": none */
+    struct timeline_record first_newer; /* the earliest such timeline */
+    struct base *bases;                 /* valid ones, in ascending index order; at least one */
+    size_t base_count;
+    struct error damaged;  /* why a base backup was skipped; unset: none was */
+    struct error fallback; /* why an older base backup was used (fallback.h), if one was */
+    struct catalog_segment *segments; /* in ascending index order */
+    size_t segment_count;
+    size_t redundant_count; /* after them: files that a bundle also contains */
+    bool is_out_of_memory;
+    struct path_log *damaged_log; /* sorted; see catalog_mark_bad */
+    size_t damaged_log_count;
+    bool has_too_much_damage; /* more than damaged_log can hold, so every listing fails */
+    bool has_too_many_files;  /* likewise for the window */
+    uint64_t dropped_index;   /* the highest entry in the name of a file that the window dropped */
+    uint64_t max_index;       /* the highest last.index that any listing has found */
+    struct segment last;      /* the last segment; last.index 0: none */
+};
+
+/* `cluster` is a cluster ID in hexadecimal, or "" for the only cluster. `timeline` is a timeline's
+ * name or number, or "" for the current timeline (timelines.h) or, while that has no base backup,
+ * its nearest ancestor that has one. */
+bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
+                  const char *timeline, struct error *error) MUST_USE;
+/* Likewise for the current timeline, with a window that starts after its newest base backup. */
+bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
+                         struct error *error) MUST_USE;
+/* Opens any timeline, even one without a base backup, where base_count is 0. */
+bool catalog_open_timeline(struct catalog *c, struct repository *repository,
+                           const struct timeline_id *id, struct catalog_window window,
+                           struct error *error) MUST_USE;
+void catalog_done(struct catalog *c);
+
+/* Switches to the parent timeline. *ret_index is the last entry that both share. *ret_found is
+ * false if there is no parent, or if the caller chose the timeline by name. */
+bool catalog_open_parent(struct catalog *c, uint64_t *ret_index, bool *ret_found) MUST_USE;
+
+/* Like catalog_open_parent, but also stops at an intermediate timeline without a base backup, where
+ * base_count is 0 and the log is not listed. Use it only for searches that can tell that their
+ * target is not on that timeline; others would silently miss its changes. */
+bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_found) MUST_USE;
+
+/* Switches to the timeline that was current until this one began, if that is not its parent: a
+ * restore to an older timeline undoes the later ones. Otherwise sets *ret_found to false, and
+ * leaves the catalog unchanged. */
+bool catalog_open_undone(struct catalog *c, const struct timeline_record *timeline, bool *ret_found)
+    MUST_USE;
+
+/* Whether the base backups and the log files are sorted and free of duplicates. */
+bool catalog_is_ordered(const struct catalog *c);
+
+/* Lists the log files again, since `backup prune` may have bundled some (merge.h). */
+bool catalog_log_list(struct catalog *c) MUST_USE;
+
+/* Records that a log file is damaged. From the next listing on, it hides no other file, and it is
+ * omitted if another file has its first entry. Returns whether to list again, which is false if the
+ * damage was already known. Beyond 1024 damaged files all listings fail, because a partial result
+ * would pass for the end of the log. Does not access the repository. */
+bool catalog_mark_bad(struct catalog *c, struct path_log file);
+
+/* Finds the last file that starts at or before an entry, skipping damaged files that others
+ * replace. Returns FETCH_ABSENT if there is none. Needs the keys that decrypt the log. */
+enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
+                                  struct segment *ret_head) MUST_USE;
+
+/* The revision, time and entry up to which this timeline can be restored. */
+struct catalog_end {
+    int64_t revision; /* 0: unknown without reading the log */
+    uint64_t wall_ms;
+    uint64_t index;
+};
+struct catalog_end catalog_end(const struct catalog *c);
+
+/* Returns the position of the file that should contain an entry, or segment_count if there is
+ * none. */
+size_t catalog_find(const struct catalog *c, uint64_t index);
+
+/* Computes the revision bump for a restore from `base`: a multiple of `step` that ends at least
+ * half a step above every revision in any timeline of the cluster. Rounding to whole steps gives
+ * each new member the same result, even if the old cluster is still writing. */
+bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_t step,
+                       uint64_t *ret_bump) MUST_USE;
+
+#endif

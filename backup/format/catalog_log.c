@@ -1,0 +1,300 @@
+/* Lists the segments and bundles of one timeline, whatever names an attacker has added to it. */
+#include <stdlib.h>
+
+#include "backup/format/catalog_internal.h"
+
+enum { DAMAGED_LOG_FILES_MAX = 1024 };
+
+/* Orders by first entry, and then by descending size. */
+static int file_compare(const void *a, const void *b)
+{
+    const struct path_log *x = a, *y = b;
+    if (x->first_index != y->first_index)
+        return x->first_index < y->first_index ? -1 : 1;
+    return x->last_index > y->last_index ? -1 : x->last_index < y->last_index;
+}
+
+static int segment_compare(const void *a, const void *b)
+{
+    return file_compare(&((const struct catalog_segment *)a)->file,
+                        &((const struct catalog_segment *)b)->file);
+}
+
+static size_t log_files_max(const struct catalog *c)
+{
+    return c->window.files_max > 0 ? c->window.files_max : REPOSITORY_LIST_OBJECTS_MAX;
+}
+
+/* Frees space by dropping files that start long before the window. Enough are kept to include a
+ * bundle that reaches into the window, with all its segments. Returns false if too little would be
+ * freed. */
+static bool old_files_drop(struct catalog *c)
+{
+    size_t kept = log_files_max(c) / 16, before = 0;
+    for (size_t i = 0; i < c->segment_count; i++)
+        before += c->segments[i].file.first_index < c->window.from_index;
+    if (before < 4 * kept)
+        return false;
+    qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
+    for (size_t i = 0; i < before - kept; i++) {
+        const struct path_log file = c->segments[i].file;
+        uint64_t index = file.last_index > file.first_index ? file.last_index : file.first_index;
+        if (index > c->dropped_index)
+            c->dropped_index = index;
+    }
+    c->segment_count -= before - kept;
+    memmove(c->segments, c->segments + before - kept, c->segment_count * sizeof *c->segments);
+    return true;
+}
+
+static bool segment_add(struct catalog *c, struct path_log file, uint64_t bytes)
+{
+    c->has_too_many_files |= c->segment_count == log_files_max(c) && !old_files_drop(c);
+    if (c->has_too_many_files)
+        return false;
+    void *items = c->segments;
+    c->is_out_of_memory |= !array_reserve_one(&items, c->segment_count, sizeof *c->segments);
+    c->segments = items;
+    if (!c->is_out_of_memory)
+        c->segments[c->segment_count++] = (struct catalog_segment){ .file = file, .bytes = bytes };
+    return !c->is_out_of_memory;
+}
+
+static bool on_segment_name(void *owner, const struct repository_entry *entry)
+{
+    struct path_log file = { 0 };
+    return !path_parse_segment(entry->name, &file.first_index) ||
+           segment_add(owner, file, entry->bytes);
+}
+
+static bool on_bundle_name(void *owner, const struct repository_entry *entry)
+{
+    struct path_log file;
+    return !path_parse_bundle(entry->name, &file) || segment_add(owner, file, entry->bytes);
+}
+
+static bool is_marked_bad(const struct catalog *c, struct path_log file)
+{
+    return c->damaged_log_count > 0 &&
+           bsearch(&file, c->damaged_log, c->damaged_log_count, sizeof file, file_compare) != NULL;
+}
+
+/* Fills in signed_index, or records the damage. A file is read at most once per listing. */
+static enum fetch_err header_check(struct catalog *c, struct catalog_segment *segment)
+{
+    struct segment head;
+    struct error error;
+    if (is_marked_bad(c, segment->file))
+        return FETCH_DAMAGED;
+    if (segment->signed_index > 0)
+        return FETCH_OK;
+    enum fetch_err err =
+        fetch_log_header(c->repository, &c->timeline.id, segment->file, &head, &error);
+    if (err == FETCH_OK)
+        segment->signed_index = head.last.index;
+    if (err == FETCH_DAMAGED)
+        catalog_mark_bad(c, segment->file);
+    return err;
+}
+
+/* Whether the last valid file among the first `kept` ones contains the entry. */
+static bool is_in_kept_file(struct catalog *c, size_t kept, uint64_t index)
+{
+    enum fetch_err err = FETCH_DAMAGED;
+    while (kept > 0 && err == FETCH_DAMAGED && !c->has_too_much_damage)
+        err = header_check(c, &c->segments[--kept]);
+    return err == FETCH_OK && c->segments[kept].signed_index >= index;
+}
+
+/* old_files_drop goes by names, which anyone can plant. The files that it dropped were unnecessary
+ * only if a signed header shows that the log reaches past them by the start of the window. */
+static bool is_drop_justified(struct catalog *c)
+{
+    if (c->dropped_index == 0)
+        return true;
+    qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
+    size_t first = catalog_find(c, c->window.from_index);
+    return first < c->segment_count && is_in_kept_file(c, first + 1, c->dropped_index);
+}
+
+/* Bundles are large, so their names are trusted until any damage is found. From then on, one that
+ * hides another file is checked first; otherwise each nested name would cost a pass. */
+static bool is_damaged_file(struct catalog *c, size_t number)
+{
+    struct catalog_segment *segment = &c->segments[number];
+    bool hides_next =
+        number + 1 < c->segment_count && segment[1].file.first_index <= segment->file.last_index;
+    return hides_next && c->damaged_log_count > 0 ? header_check(c, segment) == FETCH_DAMAGED
+                                                  : is_marked_bad(c, segment->file);
+}
+
+/* Whether a reader can do without a damaged file, because another file has its first entry. The
+ * last file always stays: nothing would reveal that entries are missing after it. */
+static bool is_replaced(struct catalog *c, size_t number, size_t kept)
+{
+    uint64_t first_index = c->segments[number].file.first_index;
+    return number + 1 < c->segment_count &&
+           (c->segments[number + 1].file.first_index == first_index ||
+            is_in_kept_file(c, kept, first_index));
+}
+
+/* Sorts all files, and moves redundant ones to the end. A bundle hides the files in its range only
+ * until a reader finds that it is damaged. */
+static void redundant_partition_once(struct catalog *c)
+{
+    uint64_t covered = 0; /* up to this entry */
+    size_t kept = 0;
+    c->segment_count += c->redundant_count;
+    if (c->segment_count > 0)
+        qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
+    for (size_t i = 0; i < c->segment_count && !c->has_too_much_damage; i++) {
+        if (c->segments[i].file.first_index <= covered && c->segments[i].file.last_index <= covered)
+            continue;
+        bool is_damaged = is_damaged_file(c, i);
+        if (is_damaged && is_replaced(c, i, kept))
+            continue;
+        const struct catalog_segment segment = c->segments[i];
+        if (segment.file.last_index > 0 && !is_damaged)
+            covered = segment.file.last_index;
+        c->segments[i] = c->segments[kept];
+        c->segments[kept++] = segment;
+    }
+    c->redundant_count = c->segment_count - kept;
+    c->segment_count = kept;
+}
+
+/* A pass may find more damaged bundles, which uncovers the files that they hid. */
+static bool redundant_partition(struct catalog *c)
+{
+    size_t damaged;
+    do {
+        damaged = c->damaged_log_count;
+        redundant_partition_once(c);
+    } while (c->damaged_log_count > damaged);
+    if (c->is_out_of_memory)
+        return error_set(c->error, "out of memory");
+    return !c->has_too_much_damage ||
+           error_set(c->error,
+                     "the log has more than %d damaged or forged files: remove them, such as %s",
+                     DAMAGED_LOG_FILES_MAX, path_log(&c->timeline.id, c->damaged_log[0]).text);
+}
+
+/* Lists segments before bundles, because a concurrent merge removes the segments last. */
+static bool files_list(struct catalog *c)
+{
+    struct object_path dir = path_dir(&c->timeline.id, "log");
+    struct object_path bundles = path_dir(&c->timeline.id, "bundles");
+    c->segment_count = c->redundant_count = 0;
+    c->dropped_index = 0;
+    if (repository_list(c->repository, dir.text, "", on_segment_name, c) != REPOSITORY_OK ||
+        repository_list(c->repository, bundles.text, "", on_bundle_name, c) != REPOSITORY_OK)
+        return repository_failed(c);
+    if (c->has_too_many_files || !is_drop_justified(c))
+        return error_set(c->error,
+                         "%s has too many files: remove foreign ones, or run `holdfastctl backup "
+                         "prune`",
+                         dir.text);
+    return redundant_partition(c);
+}
+
+/* Reads the last valid header into c->last. A damaged one hides what is after it, not before. */
+static bool last_find(struct catalog *c)
+{
+    enum fetch_err err = FETCH_ABSENT;
+    c->last = (struct segment){ 0 };
+    for (size_t i = c->segment_count; i > 0 && err != FETCH_OK && !c->has_too_much_damage;) {
+        struct segment head;
+        struct path_log file = c->segments[--i].file;
+        err = fetch_log_header(c->repository, &c->timeline.id, file, &head, c->error);
+        if (err == FETCH_FAILED)
+            return false;
+        if (err == FETCH_OK)
+            c->last = head;
+        if (err == FETCH_DAMAGED && file.last_index > 0)
+            catalog_mark_bad(c, file);
+    }
+    return true;
+}
+
+bool catalog_log_list(struct catalog *c)
+{
+    c->last = (struct segment){ 0 };
+    if (!files_list(c))
+        return false;
+    for (;;) { /* each round but the last finds a damaged bundle, and their number is limited */
+        size_t damaged = c->damaged_log_count;
+        if (!last_find(c))
+            return false;
+        if (c->last.last.index > c->max_index)
+            c->max_index = c->last.last.index;
+        if (c->damaged_log_count == damaged && !c->has_too_much_damage && !c->is_out_of_memory)
+            return true;
+        if (!redundant_partition(c))
+            return false;
+    }
+}
+
+enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
+                                  struct segment *ret_head)
+{
+    for (size_t i = catalog_find(c, index); i < c->segment_count; i = catalog_find(c, index)) {
+        uint8_t *entries = NULL;
+        size_t size;
+        struct repository *r = c->repository;
+        *ret_file = c->segments[i].file;
+        /* Anyone can build a bundle from valid headers, so its content must be verified. */
+        enum fetch_err err =
+            ret_file->last_index > 0
+                ? fetch_log(r, &c->timeline.id, *ret_file, ret_head, &entries, &size, c->error)
+                : fetch_log_header(r, &c->timeline.id, *ret_file, ret_head, c->error);
+        if (err == FETCH_OK)
+            free(entries);
+        if (err != FETCH_DAMAGED || !catalog_mark_bad(c, *ret_file))
+            return err;
+        if (!redundant_partition(c))
+            return FETCH_FAILED;
+    }
+    return FETCH_ABSENT;
+}
+
+bool catalog_mark_bad(struct catalog *c, struct path_log file)
+{
+    void *items = c->damaged_log;
+    if (is_marked_bad(c, file))
+        return false;
+    c->has_too_much_damage = c->damaged_log_count == DAMAGED_LOG_FILES_MAX;
+    c->is_out_of_memory |= !array_reserve_one(&items, c->damaged_log_count, sizeof *c->damaged_log);
+    c->damaged_log = items;
+    if (c->has_too_much_damage || c->is_out_of_memory)
+        return true;
+    size_t at = c->damaged_log_count++;
+    for (; at > 0 && file_compare(&c->damaged_log[at - 1], &file) > 0; at--)
+        c->damaged_log[at] = c->damaged_log[at - 1];
+    c->damaged_log[at] = file;
+    return true;
+}
+
+bool catalog_is_ordered(const struct catalog *c)
+{
+    for (size_t i = 1; i < c->base_count; i++)
+        if (c->bases[i - 1].pos.index >= c->bases[i].pos.index)
+            return false;
+    for (size_t i = 1; i < c->segment_count; i++)
+        if (segment_compare(&c->segments[i - 1], &c->segments[i]) >= 0)
+            return false;
+    return true;
+}
+
+size_t catalog_find(const struct catalog *c, uint64_t index)
+{
+    size_t i = 0;
+    size_t end = c->segment_count;
+    while (i < end) { /* find the first file that starts after the entry */
+        size_t middle = i + (end - i) / 2;
+        if (c->segments[middle].file.first_index <= index)
+            i = middle + 1;
+        else
+            end = middle;
+    }
+    return i > 0 ? i - 1 : c->segment_count;
+}

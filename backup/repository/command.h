@@ -1,0 +1,36 @@
+/* command.h: runs an operator-supplied shell command, and reads its output.
+ *
+ * Thread:   any; blocks until the command exits.
+ * Bounds:   COMMAND_MS_MAX without output. After that, or on cancellation, the command and its
+ *           children are killed.
+ * Errors:   the exit status, and the last line of standard error. */
+#ifndef BACKUP_REPOSITORY_COMMAND_H
+#define BACKUP_REPOSITORY_COMMAND_H
+
+#include <stdatomic.h>
+
+#include "base/slice.h"
+
+enum {
+    COMMAND_MS_MAX = 10 * 60 * 1000,
+    COMMAND_STDERR_BYTES = 256,
+    COMMAND_FAILED = -1,    /* it could not be started, or was killed */
+    COMMAND_STOPPED = -2,   /* by `output`, or by cancellation */
+    COMMAND_TIMED_OUT = -3, /* no output for COMMAND_MS_MAX */
+};
+
+struct command {
+    const char *text;             /* passed to the shell */
+    const char *const *arguments; /* appended to it; NULL-terminated */
+    int input_fd;                 /* standard input, borrowed; -1: empty */
+    /* Receives standard output; returning false stops the command. If NULL, output is discarded. */
+    bool (*output)(void *owner, struct slice bytes);
+    void *owner;
+    const atomic_bool *is_cancelled;
+};
+
+/* Returns the exit status, or one of the negative values above. ret_stderr_line is the last line of
+ * standard error, or "". */
+int command_run(const struct command *command, char ret_stderr_line[COMMAND_STDERR_BYTES]);
+
+#endif

@@ -1,0 +1,84 @@
+/* kind.h: the interface of a repository back end ("kind"). repository.c lists the kinds.
+ *
+ * A kind's own structs start with the ones below. Before calling a kind, repository.c validates
+ * names and prefixes and checks for cancellation. It also validates the results of `get` and
+ * `list`, so a kind passes on whatever it receives and may list more than was requested. */
+#ifndef BACKUP_REPOSITORY_KIND_H
+#define BACKUP_REPOSITORY_KIND_H
+
+#include <stdatomic.h>
+
+#include "backup/repository/repository.h"
+#include "base/assert.h"
+#include "base/error.h"
+
+struct repository_kind;
+
+struct repository {
+    const struct repository_kind *kind;
+    const struct backup_keys *keys;
+    atomic_bool is_cancelled; /* a kind polls this while it waits */
+    struct error error;
+    bool had_outage;
+};
+
+struct repository_put {
+    struct repository *repository;
+    enum repository_mode mode;
+    char name[REPOSITORY_NAME_BYTES_MAX];
+};
+
+struct repository_kind {
+    const char *scheme; /* including the separator: "file://" */
+    const char *syntax; /* the URL syntax, for error messages */
+
+    /* `location` is the URL after the scheme. The kind allocates its struct with calloc and sets
+     * its own fields. It returns nothing after an error. */
+    enum repository_err (*open)(struct repository **ret_repository, const char *location,
+                                struct error *error);
+    void (*close)(struct repository *repository);
+
+    /* Allocates with calloc. */
+    enum repository_err (*put_begin)(struct repository *repository, const char *name,
+                                     enum repository_mode mode, struct repository_put **ret_put);
+    enum repository_err (*put_write)(struct repository_put *put, struct slice bytes);
+    enum repository_err (*put_commit)(struct repository_put *put); /* does not free */
+    void (*put_free)(struct repository_put *put);                  /* discards an uncommitted put */
+
+    enum repository_err (*get)(struct repository *repository, const char *name, uint64_t offset,
+                               uint8_t *to, size_t size, struct repository_got *ret_got);
+    enum repository_err (*list)(struct repository *repository, const char *prefix,
+                                const char *after, repository_visit_fn *visit, void *owner);
+    /* NULL: directories are derived from `list`. */
+    enum repository_err (*list_dirs)(struct repository *repository, const char *prefix,
+                                     const char *after, repository_visit_fn *visit, void *owner);
+    /* The number of objects that cost as much to list as starting a new listing at any name. 0: a
+     * new listing may cost as much as a complete one. */
+    size_t list_page_objects;
+    enum repository_err (*remove)(struct repository *repository, const char *name);
+    /* NULL: object lock is not supported. */
+    enum repository_err (*lock_days)(struct repository *repository, uint32_t *ret_days);
+};
+
+extern const struct repository_kind repository_file_kind;
+extern const struct repository_kind repository_s3_kind;
+extern const struct repository_kind repository_exec_kind;
+
+/* Sets the error, and returns err. */
+enum repository_err repository_fail(struct repository *repository, enum repository_err err,
+                                    const char *format, ...) PRINTF_FORMAT(3, 4);
+
+/* Likewise, for a listing that exceeds REPOSITORY_LIST_OBJECTS_MAX. */
+enum repository_err repository_fail_long_list(struct repository *repository, const char *prefix);
+
+/* For long loops: fails with REPOSITORY_E_CANCELLED after repository_cancel. */
+enum repository_err repository_check_cancelled(struct repository *repository);
+
+/* Whether this is a valid object name: path components of letters, digits and -_.+=, none of which
+ * starts with a dot. */
+bool repository_name_is_valid(const char *name);
+
+/* Classifies the errno of a file system call. */
+enum repository_err repository_err_of_errno(int number);
+
+#endif

@@ -1,0 +1,167 @@
+/* repository.h: an object store outside the cluster.
+ *
+ * A URL selects the back end; repository.c lists the kinds:
+ *   file:///srv/backup   a directory on a local or network file system
+ *   s3://bucket/prefix   a bucket on S3 or an S3-compatible server
+ *   exec:COMMAND         anything else, through an external command
+ * Names look like relative paths: "cluster/timeline/log/0001.seg". An object appears atomically,
+ * and is durable once the call that stores it returns REPOSITORY_OK.
+ *
+ * Owner:    the caller of repository_open.
+ * Lifetime: open .. close; all puts must be finished before the close.
+ * Thread:   one at a time per handle; several handles of one repository may be used concurrently.
+ *           Every call blocks, so the loop uses jobs. repository_cancel is safe from any thread.
+ * Bounds:   memory: the caller's buffers, a few MiB per put, and at most 33 MiB per listing,
+ *           whatever the repository holds.
+ * Errors:   an enum; repository_error has a message that names the object and suggests a fix. */
+#ifndef BACKUP_REPOSITORY_REPOSITORY_H
+#define BACKUP_REPOSITORY_REPOSITORY_H
+
+#include "base/assert.h"
+#include "base/error.h"
+#include "base/slice.h"
+
+enum {
+    REPOSITORY_NAME_BYTES_MAX = 512, /* with the NUL */
+    /* Per listing: half a year of one segment per second, if `backup prune` never runs. */
+    REPOSITORY_LIST_OBJECTS_MAX = 1 << 24,
+};
+
+#define REPOSITORY_ERRORS(X)                                                                      \
+    X(REPOSITORY_OK, "ok")                                                                        \
+    X(REPOSITORY_E_ABSENT, "no such object in the repository")                                    \
+    X(REPOSITORY_E_EXISTS, "the object already exists")                                           \
+    X(REPOSITORY_E_OBSTRUCTED, "the name is occupied by something that is not a readable object") \
+    X(REPOSITORY_E_NAME, "invalid object name")                                                   \
+    X(REPOSITORY_E_URL, "invalid repository URL")                                                 \
+    X(REPOSITORY_E_DENIED, "access to the repository was denied")                                 \
+    X(REPOSITORY_E_LOCKED, "the object is protected by a retention lock")                         \
+    X(REPOSITORY_E_FULL, "the repository is full")                                                \
+    X(REPOSITORY_E_UNAVAILABLE, "the repository is temporarily unavailable")                      \
+    X(REPOSITORY_E_UNSUPPORTED, "the repository does not support conditional writes")             \
+    X(REPOSITORY_E_IO, "the repository failed")                                                   \
+    X(REPOSITORY_E_TOO_LARGE, "the object is larger than expected")                               \
+    X(REPOSITORY_E_CANCELLED, "the operation was cancelled")                                      \
+    X(REPOSITORY_E_NOMEM, "out of memory")
+
+enum repository_err { REPOSITORY_ERRORS(ERROR_CONSTANT) };
+
+const char *repository_strerror(enum repository_err err);
+
+/* Replaces all but printable ASCII with '?', so that text from a repository is safe to print. */
+void repository_text_sanitize(char *text);
+
+struct repository;
+
+/* Never creates the repository, since a missing directory may be an unmounted disk. `error` is
+ * written only on failure. */
+enum repository_err repository_open(struct repository **ret_repository, const char *url,
+                                    struct error *error) MUST_USE;
+
+/* The type of repository_open, which the simulator replaces. */
+typedef enum repository_err repository_open_fn(struct repository **ret_repository, const char *url,
+                                               struct error *error);
+
+void repository_close(struct repository *repository); /* accepts NULL */
+
+/* The keys that encrypt and sign objects. The repository only stores the pointer, for the code
+ * that packs and unpacks them. Borrowed; initially NULL. */
+struct backup_keys;
+void repository_keys_set(struct repository *repository, const struct backup_keys *keys);
+const struct backup_keys *repository_keys(const struct repository *repository);
+
+/* Returns the message of the last failed call, in printable ASCII. Valid until the next call. */
+const char *repository_error(const struct repository *repository);
+
+/* Whether any call has failed for a reason that may pass, such as a timeout or expired credentials,
+ * as opposed to what the repository holds. */
+bool repository_had_outage(const struct repository *repository);
+
+/* Makes the running call and all later ones fail with REPOSITORY_E_CANCELLED. Closing still
+ * works. */
+void repository_cancel(struct repository *repository);
+
+/* ---- writing ---- */
+
+enum repository_mode {
+    REPOSITORY_IF_ABSENT, /* only one writer succeeds; the others get REPOSITORY_E_EXISTS */
+    REPOSITORY_REPLACE,
+};
+
+enum repository_err repository_put(struct repository *repository, const char *name,
+                                   enum repository_mode mode, struct slice bytes) MUST_USE;
+
+/* Stores a new object; every archive object is written with this function. If the name exists, its
+ * content is read back rather than assumed to be ours:
+ *   REPOSITORY_OK            the name holds exactly these bytes, from this call or an earlier one
+ *   REPOSITORY_E_EXISTS      it holds another object, which counts only if the caller verifies it
+ *   REPOSITORY_E_OBSTRUCTED  it is occupied by a directory, a link or an unreadable file
+ * Retrying helps with neither error: the caller needs another name, or fails. Encryption is
+ * randomized, so a retry after any other error should pass the same bytes. */
+enum repository_err repository_create(struct repository *repository, const char *name,
+                                      struct slice bytes) MUST_USE;
+
+/* For objects that do not fit in memory: begin, any number of writes, then commit or abort, both of
+ * which free the put. After a failed write, only abort is allowed. Several puts may be open. */
+struct repository_put;
+
+enum repository_err repository_put_begin(struct repository *repository, const char *name,
+                                         enum repository_mode mode, struct repository_put **ret_put)
+    MUST_USE;
+enum repository_err repository_put_write(struct repository_put *put, struct slice bytes) MUST_USE;
+enum repository_err repository_put_commit(struct repository_put *put) MUST_USE;
+void repository_put_abort(struct repository_put *put); /* accepts NULL */
+
+/* ---- reading ---- */
+
+struct repository_got {
+    size_t size;    /* bytes read; less than requested only at the end of the object */
+    uint64_t total; /* size of the whole object */
+};
+
+/* Reads up to `size` bytes at `offset`. An offset past the end reads nothing. */
+enum repository_err repository_get(struct repository *repository, const char *name, uint64_t offset,
+                                   uint8_t *to, size_t size, struct repository_got *ret_got)
+    MUST_USE;
+
+/* Reads a whole object; the caller frees *ret_bytes. Returns REPOSITORY_E_TOO_LARGE if it exceeds
+ * size_max. */
+enum repository_err repository_get_whole(struct repository *repository, const char *name,
+                                         size_t size_max, uint8_t **ret_bytes, size_t *ret_size)
+    MUST_USE;
+
+/* ---- listing and removing ---- */
+
+struct repository_entry {
+    const char *name; /* valid during the call */
+    uint64_t bytes;
+};
+
+/* Returns false to stop the listing. It may use other handles of the repository, but not this
+ * one. */
+typedef bool repository_visit_fn(void *owner, const struct repository_entry *entry);
+
+/* Visits, in byte order, the objects whose names start with `prefix` and sort after `after`. Both
+ * may be "". This holds even for a hostile server: other names and invalid ones are skipped, and a
+ * listing fails if it is out of order or exceeds REPOSITORY_LIST_OBJECTS_MAX. Names and sizes are
+ * not authenticated. */
+enum repository_err repository_list(struct repository *repository, const char *prefix,
+                                    const char *after, repository_visit_fn *visit, void *owner)
+    MUST_USE;
+
+/* Visits the directories directly below `prefix`, which is "" or ends with a slash, in the same
+ * order and under the same limit. Their names include the prefix and end with a slash; they may be
+ * empty. The cost is at most linear in the number of objects. After an error, the names that were
+ * visited are valid but incomplete. `after` is "" or the name of such a directory. */
+enum repository_err repository_list_dirs(struct repository *repository, const char *prefix,
+                                         const char *after, repository_visit_fn *visit, void *owner)
+    MUST_USE;
+
+/* Succeeds if the object does not exist. A removed object may reappear after a power failure. */
+enum repository_err repository_remove(struct repository *repository, const char *name) MUST_USE;
+
+/* Gets the number of days for which object lock protects each new object; 0: none. */
+enum repository_err repository_lock_days(struct repository *repository, uint32_t *ret_days)
+    MUST_USE;
+
+#endif

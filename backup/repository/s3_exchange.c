@@ -1,0 +1,204 @@
+#include "backup/repository/s3_exchange.h"
+
+#include <stdlib.h>
+
+#include "backup/repository/curl.h"
+#include "base/buffer.h"
+
+enum { CONNECT_MS = 10000, STALL_S = 15, HEADER_BYTES_MAX = 64 << 10 };
+
+struct exchange {
+    const struct curl_library *curl;
+    CURL *handle;
+    const atomic_bool *is_cancelled;
+    char detail[CURL_ERROR_SIZE];
+    /* Valid during exchange_run. */
+    const struct exchange_request *request;
+    size_t header_bytes;
+    struct buffer body;
+    struct buffer error; /* in error_storage */
+    uint8_t error_storage[EXCHANGE_ERROR_BYTES];
+};
+
+/* ---- libcurl's callbacks ---- */
+
+static size_t on_body(char *data, size_t one, size_t size, void *owner)
+{
+    (void)one;
+    struct exchange *e = owner;
+    long status = 0;
+    e->curl->easy_getinfo(e->handle, CURLINFO_RESPONSE_CODE, &status);
+    struct slice bytes = slice_of(data, size);
+    if (status < 300)
+        return buffer_add(&e->body, bytes) ? size : 0;
+    buffer_fill(&e->error, &bytes);
+    return size;
+}
+
+/* libcurl keeps all headers of a response, and older versions have no limit (CVE-2023-38039). */
+static size_t on_header(char *data, size_t one, size_t size, void *owner)
+{
+    (void)data, (void)one;
+    struct exchange *e = owner;
+    e->header_bytes += size;
+    return e->header_bytes <= HEADER_BYTES_MAX ? size : 0;
+}
+
+/* Called at least once a second. A nonzero result aborts the transfer. */
+static int on_progress(void *owner, curl_off_t down_total, curl_off_t down, curl_off_t up_total,
+                       curl_off_t up)
+{
+    (void)down_total, (void)down, (void)up_total, (void)up;
+    const struct exchange *e = owner;
+    return atomic_load(e->is_cancelled);
+}
+
+/* ---- open and close ---- */
+
+static bool options_set(struct exchange *e, const struct exchange_options *options)
+{
+    const struct curl_library *curl = e->curl;
+    CURL *handle = e->handle;
+    long connect_ms = options->connect_ms > 0 ? options->connect_ms : CONNECT_MS;
+    return curl->easy_setopt(handle, CURLOPT_ERRORBUFFER, e->detail) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https") == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_NOSIGNAL, 1L) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_PATH_AS_IS, 1L) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_CONNECTTIMEOUT_MS, connect_ms) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_LOW_SPEED_LIMIT, 1L) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)STALL_S) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_WRITEDATA, e) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_HEADERFUNCTION, on_header) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_HEADERDATA, e) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_NOPROGRESS, 0L) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, on_progress) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_XFERINFODATA, e) == CURLE_OK &&
+           (!options->is_direct || curl->easy_setopt(handle, CURLOPT_NOPROXY, "*") == CURLE_OK) &&
+           (options->ca_file == NULL ||
+            curl->easy_setopt(handle, CURLOPT_CAINFO, options->ca_file) == CURLE_OK);
+}
+
+struct exchange *exchange_open(const struct exchange_options *options)
+{
+    struct exchange *e = calloc(1, sizeof *e);
+    if (e == NULL)
+        return NULL;
+    e->is_cancelled = options->is_cancelled;
+    e->curl = curl_library();
+    /* The first init also initialises the library, once for all threads. */
+    e->handle = e->curl != NULL ? e->curl->easy_init() : NULL;
+    if (e->handle != NULL && options_set(e, options))
+        return e;
+    exchange_close(e);
+    return NULL;
+}
+
+void exchange_close(struct exchange *e)
+{
+    if (e == NULL)
+        return;
+    if (e->handle != NULL)
+        e->curl->easy_cleanup(e->handle);
+    free(e);
+}
+
+/* ---- requests ---- */
+
+/* Suppresses the headers that libcurl adds by default: they are not signed, and waiting for "100
+ * Continue" costs time. Returns NULL if out of memory. */
+static struct curl_slist *headers_make(const struct curl_library *curl,
+                                       const struct exchange_request *request)
+{
+    static const char *const unwanted[] = { "Accept:", "Content-Type:", "Expect:" };
+    struct curl_slist *all = NULL;
+    size_t count = sizeof unwanted / sizeof unwanted[0] + request->header_count;
+    for (size_t i = 0; i < count; i++) {
+        const char *header =
+            i < request->header_count ? request->headers[i] : unwanted[i - request->header_count];
+        struct curl_slist *longer = curl->slist_append(all, header);
+        if (longer == NULL) {
+            curl->slist_free_all(all);
+            return NULL;
+        }
+        all = longer;
+    }
+    return all;
+}
+
+static bool request_set(struct exchange *e, struct curl_slist *headers)
+{
+    const struct exchange_request *request = e->request;
+    bool is_head = strcmp(request->method, "HEAD") == 0;
+    bool has_body = strcmp(request->method, "PUT") == 0 || strcmp(request->method, "POST") == 0;
+    const struct curl_library *curl = e->curl;
+    CURL *handle = e->handle;
+    return curl->easy_setopt(handle, CURLOPT_HTTPGET, 1L) == CURLE_OK && /* resets the method */
+           curl->easy_setopt(handle, CURLOPT_NOBODY, (long)is_head) == CURLE_OK &&
+           (!has_body ||
+            (curl->easy_setopt(handle, CURLOPT_POST, 1L) == CURLE_OK &&
+             curl->easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE,
+                               (curl_off_t)request->body.size) == CURLE_OK &&
+             curl->easy_setopt(handle, CURLOPT_POSTFIELDS,
+                               request->body.size > 0 ? (const char *)request->body.data : "") ==
+                 CURLE_OK)) &&
+           curl->easy_setopt(handle, CURLOPT_CUSTOMREQUEST, request->method) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_HTTPHEADER, headers) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_URL, request->url) == CURLE_OK;
+}
+
+static enum exchange_err err_translate(const struct exchange *e, CURLcode result)
+{
+    if (result == CURLE_OK)
+        return EXCHANGE_OK;
+    if (e->body.has_overflowed || e->header_bytes > HEADER_BYTES_MAX)
+        return EXCHANGE_E_TOO_LARGE;
+    if (atomic_load(e->is_cancelled))
+        return EXCHANGE_E_CANCELLED;
+    long request_bytes = 0; /* 0 if no connection was established */
+    e->curl->easy_getinfo(e->handle, CURLINFO_REQUEST_SIZE, &request_bytes);
+    if (result == CURLE_OUT_OF_MEMORY)
+        return EXCHANGE_E_NOMEM;
+    if (result == CURLE_PEER_FAILED_VERIFICATION || result == CURLE_SSL_CACERT_BADFILE)
+        return EXCHANGE_E_TRUST;
+    return request_bytes == 0 ? EXCHANGE_E_UNSENT : EXCHANGE_E_UNCERTAIN;
+}
+
+enum exchange_err exchange_run(struct exchange *e, const struct exchange_request *request,
+                               struct exchange_response *ret_response)
+{
+    e->request = request;
+    e->header_bytes = 0;
+    e->body = buffer_fixed(request->to, request->capacity);
+    e->error = buffer_fixed(e->error_storage, sizeof e->error_storage);
+    e->detail[0] = '\0';
+    struct curl_slist *headers = headers_make(e->curl, request);
+    if (headers == NULL || !request_set(e, headers)) {
+        e->curl->slist_free_all(headers);
+        return EXCHANGE_E_NOMEM;
+    }
+    CURLcode result = e->curl->easy_perform(e->handle);
+    if (result != CURLE_OK && e->detail[0] == '\0')
+        memcpy(e->detail, e->curl->easy_strerror(result),
+               strlen(e->curl->easy_strerror(result)) + 1);
+    enum exchange_err err = err_translate(e, result);
+    struct exchange_response response = { .size = e->body.size, .error = buffer_slice(&e->error) };
+    e->curl->easy_getinfo(e->handle, CURLINFO_RESPONSE_CODE, &response.status);
+    e->curl->slist_free_all(headers);
+    if (err == EXCHANGE_OK)
+        *ret_response = response;
+    return err;
+}
+
+const char *exchange_header(struct exchange *e, const char *name)
+{
+    struct curl_header *header;
+    return e->curl->easy_header(e->handle, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK
+               ? header->value
+               : NULL;
+}
+
+const char *exchange_detail(const struct exchange *e)
+{
+    return e->detail;
+}

@@ -1,0 +1,24 @@
+/* s3_xml.h: a minimal parser for S3's XML, in which an element holds either elements or text.
+ *
+ * Thread: any; no state. Input that is not XML yields no elements. */
+#ifndef BACKUP_REPOSITORY_S3_XML_H
+#define BACKUP_REPOSITORY_S3_XML_H
+
+#include "base/assert.h"
+#include "base/slice.h"
+
+struct xml_element {
+    struct slice name;
+    struct slice text; /* since the previous tag: the whole content, for a leaf element */
+};
+
+/* Consumes *rest up to the next closing tag, so inner elements come first. Returns false at the
+ * end. */
+bool xml_next(struct slice *rest, struct xml_element *ret_element);
+
+bool xml_is(const struct xml_element *element, const char *name);
+
+/* Copies the element's text, decoding entities such as "&lt;". Returns false if it does not fit. */
+bool xml_text(const struct xml_element *element, char *to, size_t size) MUST_USE;
+
+#endif

@@ -1,0 +1,57 @@
+/* etcd_log.h: reads the part of a stopped etcd's write-ahead log that its database lacks.
+ *
+ * etcd commits its database every 100 ms. Later changes exist only in its write-ahead log until
+ * etcd shuts down cleanly or restarts.
+ *
+ *   member/wal/SEQ-INDEX.wal is a sequence of records, terminated by zeros:
+ *   length (8, LE; the top byte encodes the padding) | Record (proto/etcd_log.proto) | padding
+ *
+ * Each record has the CRC-32C of the data of all records up to it, across files. An invalid record
+ * counts as a torn write only if it is in the last file, ends in a sector that was never written,
+ * and is followed by nothing but zeros. Anything else is damage.
+ *
+ * Owner:    the caller (embedded). Always call etcd_log_done.
+ * Thread:   one at a time; blocking. Writes nothing.
+ * Bounds:   memory: one file, and up to ETCD_LOG_BYTES_MAX of entries.
+ * Errors:   false, with a message in `error`. The log then has what preceded the problem. */
+#ifndef BACKUP_RESTORE_ETCD_LOG_H
+#define BACKUP_RESTORE_ETCD_LOG_H
+
+#include "base/buffer.h"
+#include "base/error.h"
+#include "base/io.h"
+#include "raft/types.h"
+
+enum { ETCD_LOG_BYTES_MAX = 1 << 30 };
+
+enum etcd_entry_type { ETCD_ENTRY_REQUEST, ETCD_ENTRY_CONF_CHANGE, ETCD_ENTRY_CONF_CHANGE_V2 };
+
+struct etcd_entry {
+    struct raft_pos pos;
+    enum etcd_entry_type type;
+    struct slice data; /* valid until etcd_log_done */
+};
+
+struct etcd_log {
+    uint64_t cluster_id;
+    uint64_t member_id;
+    struct raft_hard_state hard; /* the commit index may be too low, since etcd does not sync it */
+    struct raft_pos applied;     /* term 0: the log has no trace of that index */
+    struct raft_pos snapshot;    /* the newest that is known to be committed */
+    struct raft_config config;   /* the current one; no members if the log does not tell */
+    size_t entry_count;          /* after `applied` */
+    /* Internal. */
+    struct buffer places;
+    struct buffer data;
+};
+
+/* `applied_index` is the database's consistent index. If the result has a later snapshot, that
+ * database is obsolete, and no entries are returned. */
+bool etcd_log_read(struct etcd_log *log, struct io *io, const char *wal_dir, uint64_t applied_index,
+                   struct error *error) MUST_USE;
+void etcd_log_done(struct etcd_log *log); /* accepts a zeroed log */
+
+/* `i` is less than entry_count. */
+struct etcd_entry etcd_log_entry(const struct etcd_log *log, size_t i);
+
+#endif

@@ -1,0 +1,182 @@
+#include "backup/restore/initial_copy.h"
+
+#include <inttypes.h>
+
+#include "backup/restore/directory.h"
+#include "backup/restore/fallback.h"
+#include "backup/restore/trust.h"
+#include "backup/restore/worker_pool.h"
+#include "rpc/loop/loop.h"
+
+enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the node needs later */
+
+struct copy {
+    const struct initial_copy_options *options;
+    struct loop *loop; /* private: no clients are served yet, so its jobs need not yield */
+    struct repository *handles[WORKER_POOL_HANDLES_MAX];
+    struct catalog catalog;
+    struct plan plan;
+    bool is_fork; /* the log is replayed too */
+    struct error *error;
+};
+
+static bool repository_begin(struct copy *s)
+{
+    const struct loop_options options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
+    if (loop_open(&s->loop, &options, s->error) != LOOP_OK)
+        return error_wrap(s->error, "cannot create an event loop");
+    return worker_pool_handles_open(s->handles, repository_open, s->options->url, s->options->keys,
+                                    s->error);
+}
+
+static bool catalog_begin(struct copy *s)
+{
+    const char *cluster = s->options->cluster;
+    return s->is_fork ? catalog_open(&s->catalog, s->handles[0], cluster, "", s->error)
+                      : catalog_open_newest(&s->catalog, s->handles[0], cluster, s->error);
+}
+
+static void on_warning(void *owner, const char *text)
+{
+    (void)owner;
+    LOG_WARNF("the archive is incomplete for this copy", log_text("what", text));
+}
+
+static bool store_make(struct copy *s, const struct directory *d, struct raft_pos *ret_applied)
+{
+    const struct replay_options options = {
+        .loop = s->loop,
+        .repository = s->handles[0],
+        .dir = d->path,
+        .base = s->plan.base,
+        .keys = d->keys,
+        .memtable_bytes = MEMTABLE_BYTES,
+        .reserves_space = true,
+    };
+    const struct redo_options redo = { .catalog = &s->catalog,
+                                       .handles = s->handles,
+                                       .handle_count = WORKER_POOL_HANDLES_MAX,
+                                       .loop = s->loop,
+                                       .recovery_target = s->plan.recovery_target };
+    struct redo_result replayed;
+    struct replay *replay;
+    plan_warn(&s->catalog, &s->plan, on_warning, NULL);
+    if (!fallback_open(&replay, &options, &redo, d->error))
+        return false;
+    if (error_is_set(&s->catalog.fallback))
+        on_warning(NULL, s->catalog.fallback.message);
+    bool ok = !s->is_fork || (redo_run(replay, &redo, &replayed, s->error) && replay_save(replay));
+    *ret_applied = replay_state(replay)->applied;
+    replay_close(replay);
+    return ok;
+}
+
+static bool directory_make(struct copy *s)
+{
+    const struct directory_options options = {
+        .loop = s->loop,
+        .member_dir = s->options->member_dir,
+        .is_staged = true,
+        .encryption_key = s->options->encryption_key,
+        .operator_keys = s->options->operator_keys,
+    };
+    struct directory d;
+    struct raft_pos applied;
+    directory_open_copy(&d, &options, s->catalog.timeline.id.cluster_id, s->error);
+    bool ok = directory_begin(&d) && store_make(s, &d, &applied) && directory_finish(&d, applied);
+    directory_done(&d);
+    return ok;
+}
+
+static bool had_outage(const struct copy *s)
+{
+    for (size_t i = 0; i < WORKER_POOL_HANDLES_MAX; i++)
+        if (s->handles[i] && repository_had_outage(s->handles[i]))
+            return true;
+    return false;
+}
+
+static void copy_done(struct copy *s)
+{
+    catalog_done(&s->catalog);
+    loop_close(s->loop);
+    worker_pool_handles_close(s->handles);
+}
+
+struct lineage_pos initial_copy_newest_base(const struct catalog *c)
+{
+    struct timeline_record timeline;
+    struct error ignored;
+    struct lineage_pos base = { .pos = c->bases[c->base_count - 1].pos };
+    if (fetch_timeline(c->repository, &c->timeline.id, &timeline, &ignored) == FETCH_OK)
+        base.id = timeline_lineage(&timeline);
+    return base;
+}
+
+static bool base_check(struct copy *s, struct lineage_pos *ret_base)
+{
+    *ret_base = initial_copy_newest_base(&s->catalog);
+    return lineage_pos_is_later(ret_base, &s->options->replaces) ||
+           error_set(s->error,
+                     "the newest base backup, of timeline %s, is not later than this standby's "
+                     "data: repair the repository, or move the data directory aside to accept it",
+                     s->catalog.timeline.id.name);
+}
+
+bool initial_copy_has_no_source(const struct initial_copy_options *options)
+{
+    struct error ignored;
+    struct copy s = { .options = options, .error = &ignored };
+    bool is_empty = repository_begin(&s) && !catalog_begin(&s) && s.catalog.is_empty;
+    copy_done(&s);
+    return is_empty;
+}
+
+bool initial_copy_standby(const struct initial_copy_options *options, struct lineage_pos *ret_made,
+                          bool *ret_can_retry, struct error *error)
+{
+    struct copy s = { .options = options, .error = error };
+    *ret_can_retry = false;
+    bool is_begun = repository_begin(&s);
+    bool ok = is_begun && catalog_begin(&s);
+    *ret_can_retry = is_begun && !ok && !s.catalog.is_ambiguous;
+    ok = ok && trust_check(s.handles[0], error);
+    if (ok) {
+        s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
+        ok = base_check(&s, ret_made) && directory_make(&s);
+    }
+    *ret_can_retry |= !ok && had_outage(&s);
+    copy_done(&s);
+    return ok;
+}
+
+/* Text that is not a recovery target may name a restore point. A fork enforces the users and roles
+ * of its target and starts unattended, so the repository's writer must not be able to choose it. */
+static bool recovery_target_find(struct copy *s, const char *text, uint64_t now_ms,
+                                 struct recovery_target *ret_target)
+{
+    struct error error;
+    if (recovery_target_parse(text, now_ms, ret_target, &error))
+        return recovery_target_timeline_find(ret_target, &s->catalog);
+    if (!recovery_target_restore_point_find(text, &s->catalog, ret_target))
+        return error_set(s->error, "%s", error.message);
+    return !ret_target->is_unsigned ||
+           error_set(s->error,
+                     "restore point %.64s is not signed by this cluster: if you mean revision "
+                     "%" PRId64 ", pass that number to --stop-at",
+                     text, ret_target->revision);
+}
+
+bool initial_copy_fork(const struct initial_copy_options *options, const char *text,
+                       uint64_t now_ms, bool *ret_can_retry, struct error *error)
+{
+    struct copy s = { .options = options, .is_fork = true, .error = error };
+    struct recovery_target target;
+    bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], error) &&
+              recovery_target_find(&s, text, now_ms, &target) &&
+              plan_make(&s.catalog, &target, &s.plan, error) &&
+              plan_check_timeline(&s.catalog, &target, error) && directory_make(&s);
+    *ret_can_retry = !ok && had_outage(&s);
+    copy_done(&s);
+    return ok;
+}

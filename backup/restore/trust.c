@@ -1,0 +1,63 @@
+#include "backup/restore/trust.h"
+
+#include "backup/format/keys.h"
+#include "backup/format/object_path.h"
+
+struct search {
+    struct timeline_id timeline;
+    bool is_found;
+};
+
+static bool on_name(void *owner, const struct repository_entry *entry)
+{
+    struct search *search = owner;
+    search->is_found = path_parse_timeline(entry->name, &search->timeline);
+    return !search->is_found;
+}
+
+static bool timeline_find_signed(struct repository *r, const struct timeline_id *timeline,
+                                 bool *ret_found, struct error *error)
+{
+    uint8_t bytes[CONTAINER_PREFIX_BYTES];
+    struct repository_got got;
+    enum repository_err err =
+        repository_get(r, path_timeline_object(timeline).text, 0, bytes, sizeof bytes, &got);
+    if (err != REPOSITORY_OK)
+        return err == REPOSITORY_E_ABSENT || error_set(error, "%s", repository_error(r));
+    *ret_found = container_is_signed(slice_of(bytes, got.size));
+    return true;
+}
+
+bool trust_find_signed(struct repository *r, bool *ret_found, struct error *error)
+{
+    struct object_path after = { "" };
+    *ret_found = false;
+    while (!*ret_found) {
+        struct search search = { .is_found = false };
+        if (repository_list(r, "", after.text, on_name, &search) != REPOSITORY_OK)
+            return error_set(error, "%s", repository_error(r));
+        if (!search.is_found)
+            return true;
+        if (!timeline_find_signed(r, &search.timeline, ret_found, error))
+            return false;
+        after = path_dir(&search.timeline, "");
+        *strrchr(after.text, '/') = '0'; /* '0' follows '/', so this skips the directory */
+    }
+    return true;
+}
+
+bool trust_check(struct repository *r, struct error *error)
+{
+    const struct backup_keys *keys = repository_keys(r);
+    if (keys_can_verify(keys))
+        return true;
+    if (keys != NULL)
+        return error_set(error, "the key file has no signer, so a forged backup would not be "
+                                "detected: add the recovery key's line \"# holdfast1…\"");
+    bool is_signed;
+    return trust_find_signed(r, &is_signed, error) &&
+           (!is_signed ||
+            error_set(error, "the backup is signed, but there is no key to check its signatures: "
+                             "pass the recovery key, or a file with its holdfast1… line, as "
+                             "--keys (holdfastd: --backup-keys)"));
+}

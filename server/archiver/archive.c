@@ -1,0 +1,241 @@
+#include "server/archiver/archive.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/archiver/internal.h"
+
+enum { RETRY_MS_MIN = 250, RETRY_MS_MAX = 5000 };
+
+const struct replication_slot *archive_slot(const struct archive *a)
+{
+    return replication_slot_find(node_repl_slots(a->options.node), a->options.slot);
+}
+
+uint64_t archive_leader_term(const struct archive *a)
+{
+    const struct node_status status = node_status(a->options.node);
+    return node_leads(a->options.node) && !status.new_cluster_due ? status.raft.term : 0;
+}
+
+/* Until one of them skips some (epoch.h), two copies of a cluster go through the same terms, so the
+ * revision is compared too. */
+bool archive_log_lacks(const struct archive *a, struct raft_pos pos, int64_t revision)
+{
+    const struct node *node = a->options.node;
+    struct node_digest digest;
+    return pos.index > node_status(node).last_index || node_log_contradicts(node, pos) ||
+           (revision != 0 && node_digest_at(node, pos.index, &digest) &&
+            digest.revision != revision);
+}
+
+/* ---- the slot ---- */
+
+static void on_slot_moved(struct request *request)
+{
+    struct archive *a = LIST_ENTRY(request, struct archive, slot_request);
+    a->slot_in_flight = false; /* after a failure, the next turn retries */
+}
+
+bool archive_slot_lags(const struct archive *a)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    const struct replication_slot *wanted = &a->wanted;
+    return slot && !slot->has_ended && strcmp(slot->timeline, wanted->timeline) == 0 &&
+           (slot->index < wanted->index || slot->base_index < wanted->base_index);
+}
+
+static void slot_turn(struct archive *a)
+{
+    bool is_due = archive_slot_lags(a) || (a->slot_needs_entry && a->wanted.timeline[0] != '\0');
+    if (a->slot_in_flight || !is_due || !node_leads(a->options.node))
+        return;
+    a->slot_needs_entry = false;
+    a->slot_request = (struct request){ .done = on_slot_moved };
+    a->slot_request.command = replication_slot_command(&a->wanted, a->slot_command);
+    a->slot_in_flight = true;
+    node_submit(a->options.node, &a->slot_request);
+    if (a->drain.step == DRAIN_RUNNING)
+        a->wake_ms = 0; /* the node proposes it in its next turn */
+}
+
+bool archive_request_base(struct archive *a, uint64_t index)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    a->upload.requested_index = index;
+    if (index > node_status(a->options.node).last_index)
+        a->slot_needs_entry = true; /* the cluster may be idle */
+    return slot && !slot->has_ended && slot->base_index >= index;
+}
+
+/* ---- repository jobs ---- */
+
+static void on_repository_job_end(struct repository_job *job, bool ok)
+{
+    struct archive *a = archive_of(job);
+    const char *what = job == &a->ship.job     ? "the log"
+                       : job == &a->upload.job ? "a base backup"
+                                               : "the timeline records";
+    if (a->is_stopped) {
+        archive_on_job_end(a);
+    } else if (!ok) {
+        uint64_t delay_ms = (uint64_t)RETRY_MS_MIN << (job->failures < 8 ? job->failures : 8);
+        a->counters.failures++;
+        if (repository_job_defer(job, delay_ms < RETRY_MS_MAX ? delay_ms : RETRY_MS_MAX,
+                                 job->error.message))
+            LOG_WARNF("backup repository operation failed; retrying", log_text("what", what),
+                      log_text("why", job->error.message));
+    } else if (job->failures > 0) {
+        LOG_INFOF("backup repository has recovered", log_text("what", what));
+        job->failures = 0;
+        error_clear(&job->last_error);
+    }
+}
+
+void archive_job_init(struct repository_job *job, struct archive *a)
+{
+    repository_job_init(job, &(struct repository_job_options){ .io = a->options.io,
+                                                               .node = a->options.node,
+                                                               .url = a->options.url,
+                                                               .keys = a->options.keys,
+                                                               .open = a->options.open,
+                                                               .on_end = on_repository_job_end,
+                                                               .owner = a });
+}
+
+/* ---- life cycle ---- */
+
+struct archive *archive_open(const struct archive_options *options)
+{
+    struct archive *a = calloc(1, sizeof *a);
+    if (!a)
+        return NULL;
+    a->options = *options;
+    a->opened_ms = options->io->ops->wall_ms(options->io);
+    chain_init(a);
+    ship_init(a);
+    upload_init(a);
+    drain_init(a);
+    return a;
+}
+
+void archive_turn_end(struct archive *a)
+{
+    if (a->is_stopped)
+        return;
+    uint64_t now_ms = io_now_ms(a->options.io);
+    a->wake_ms = UINT64_MAX;
+    chain_turn(a, now_ms);
+    ship_turn(a, now_ms);
+    upload_turn(a, now_ms);
+    slot_turn(a);
+    drain_turn(a, now_ms);
+    io_wake_at(a->options.io, a->wake_ms);
+}
+
+void archive_drain(struct archive *a)
+{
+    drain_begin(a);
+}
+
+bool archive_is_drained(const struct archive *a)
+{
+    return a->drain.step == DRAIN_OVER;
+}
+
+void archive_stop(struct archive *a)
+{
+    a->is_stopped = true;
+    chain_stop(a);
+    drain_stop(a);
+    ship_stop(a);
+    upload_stop(a);
+}
+
+bool archive_is_idle(const struct archive *a)
+{
+    return !a->chain.job.is_running && !a->ship.job.is_running && !a->upload.job.is_running &&
+           !a->upload.is_reading && !a->drain.job.is_running;
+}
+
+void archive_free(struct archive *a)
+{
+    ASSERT(a->is_stopped && archive_is_idle(a));
+    chain_close(a);
+    ship_close(a);
+    upload_close(a);
+    drain_close(a);
+    free(a);
+}
+
+void archive_on_job_end(struct archive *a)
+{
+    if (!a->is_stopped)
+        return;
+    ship_stop(a);
+    upload_stop(a);
+}
+
+/* ---- status ---- */
+
+/* Returns the time at which the oldest unarchived change was proposed. If that entry is no longer
+ * in memory, returns the time of the newest archived entry instead. */
+static uint64_t oldest_waiting_ms(const struct archive *a, const struct replication_slot *slot)
+{
+    const struct raft_entry *entry;
+    for (uint64_t i = slot->index + 1; (entry = node_log_entry(a->options.node, i)); i++) {
+        struct entry_header header;
+        struct slice payload;
+        size_t size;
+        enum entry_err err = entry_decode(entry->bytes, &header, &payload, &size);
+        ASSERT(err == ENTRY_OK); /* it was verified before it was applied */
+        if (!machine_advances_slot(payload))
+            return header.wall_ms;
+    }
+    return slot->wall_ms;
+}
+
+static uint64_t restorable_until_ms(const struct archive *a, const struct replication_slot *slot,
+                                    uint64_t now_ms)
+{
+    if (!slot || slot->has_ended || slot->base_index == 0)
+        return 0;
+    if (observed_is_incomplete(&a->ship.observed, a->ship.previous.last.index))
+        return a->ship.observed.until_ms;
+    if (slot->index >= node_log_progress(a->options.node).index)
+        return now_ms;
+    uint64_t waiting_ms = oldest_waiting_ms(a, slot);
+    return waiting_ms < now_ms ? waiting_ms : now_ms; /* allow for clock skew */
+}
+
+struct archive_status archive_status(const struct archive *a)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    uint64_t now_ms = a->options.io->ops->wall_ms(a->options.io);
+    struct archive_status status = { .counters = a->counters, .last_error = "" };
+    if (slot) {
+        status.index = slot->index;
+        if (!slot->has_ended && slot->base_index > 0 && now_ms > slot->base_ms)
+            status.base_age_ms = now_ms - slot->base_ms;
+    }
+    status.restorable_ms = restorable_until_ms(a, slot, now_ms);
+    uint64_t since_ms = status.restorable_ms > 0 ? status.restorable_ms : a->opened_ms;
+    status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
+    if (a->ship.step == SHIP_RUN && a->verified_ms > 0 && now_ms > a->verified_ms)
+        status.verification_age_ms = now_ms - a->verified_ms;
+    status.fence_error = a->chain.health.last_error.message;
+    status.failing_fence_checks = status.fence_error[0] != '\0';
+    status.seen_ms = a->ship.observed.until_ms;
+    if (a->ship.log)
+        status.waiting_bytes = log_reader_waiting(a->ship.log).bytes;
+    if (a->ship.step != SHIP_IDLE && node_trust(a->options.node) != NODE_TRUSTED)
+        status.last_error = snapshot_strerror(SNAPSHOT_E_DIFFERS);
+    else if (error_is_set(&a->ship.job.last_error))
+        status.last_error = a->ship.job.last_error.message;
+    else if (error_is_set(&a->upload.job.last_error))
+        status.last_error = a->upload.job.last_error.message;
+    else if (a->ship.step != SHIP_RUN)
+        status.last_error = status.fence_error;
+    return status;
+}

@@ -1,0 +1,206 @@
+/* internal.h: the state shared by the timeline chain (chain.c), log shipping (ship.c) and base
+ * backups (upload.c). */
+#ifndef SERVER_ARCHIVER_INTERNAL_H
+#define SERVER_ARCHIVER_INTERNAL_H
+
+#include "base/buffer.h"
+#include "base/error.h"
+#include "server/archiver/chain.h"
+#include "server/archiver/drain.h"
+#include "server/archiver/repository_job.h"
+#include "server/node/log_reader.h"
+
+enum {
+    ARCHIVE_SEGMENT_MS = 1000,
+    ARCHIVE_IDLE_MS = 12000, /* longer than the usual pause between an application's writes */
+    ARCHIVE_SCAN_MS = 60000, /* between scans of the repository */
+    ARCHIVE_SEGMENT_BYTES = 1 << 20,
+    ARCHIVE_SEGMENT_BYTES_MAX = 4 << 20, /* larger segments catch up faster after a backlog */
+};
+
+/* ---- upload.c: base backups ---- */
+
+enum upload_step {
+    UPLOAD_IDLE,
+    UPLOAD_EXPORT, /* waiting for a snapshot of this member */
+    UPLOAD_READ,   /* reading chunks until they fill a file */
+    UPLOAD_FILE,   /* uploading the file */
+    UPLOAD_END,    /* uploading the manifest */
+};
+
+struct upload {
+    struct repository_job job;
+    enum upload_step step;
+    bool is_cancelled; /* no longer needed: it stops at the next step */
+    struct timeline_id timeline;
+    bool is_name_taken; /* by an object that this upload did not write */
+    uint8_t *object;    /* packed, and not yet known to be stored; owned */
+    size_t object_bytes;
+    bool has_next;            /* another upload is queued */
+    uint64_t requested_index; /* see archive_request_base */
+    struct base base;
+    struct node_export export;
+    struct snapshot_read read;
+    bool is_reading;
+    uint64_t next_seq;
+    bool has_last;
+    struct buffer chunks; /* of the next file */
+    uint64_t pace_ms;     /* earliest start of the next file */
+    uint64_t verified_ms; /* 0: no verification record was found */
+    bool has_lost_files;  /* the repository lost files, so the base backup must be redone */
+    uint64_t exported_ms;
+    uint32_t abandoned; /* attempts since the last success */
+    bool has_yielded;   /* one of them was abandoned for a request to reclaim space */
+    uint64_t retry_ms;  /* earliest start of the next attempt */
+};
+
+/* ---- ship.c: log shipping ---- */
+
+enum ship_step {
+    SHIP_IDLE,    /* this member is not the leader */
+    SHIP_SCAN,    /* scanning the repository for the end of the timeline */
+    SHIP_BEGIN,   /* waiting for the snapshot after which the log resumes */
+    SHIP_FORK,    /* waiting for a new timeline (chain.h) */
+    SHIP_RUN,     /* uploading segments */
+    SHIP_COMPARE, /* comparing another writer's segment with the log */
+};
+
+/* scan.c */
+struct scan_target {
+    struct replication_slot slot; /* the position that the repository should have reached */
+    uint64_t last_index;          /* of the log, to find scan_result.ahead; 0: it is not needed */
+    struct segment since;         /* the newest segment at the last scan; last.index 0: none */
+    uint64_t new_segments;        /* segments uploaded after `since`, by any writer */
+    uint64_t scan_count;          /* scans that this leader has completed */
+    bool updates_hold;            /* the scan stores incident_ms as META_INCIDENT */
+    uint64_t incident_ms;
+};
+
+struct scan_result {
+    bool has_timeline; /* it exists and can be continued; otherwise see `why` */
+    struct error why;
+    struct segment last;  /* the newest segment up to the slot, or the timeline's start */
+    struct segment ahead; /* a later one, near the end of the log or beyond; last.index 0: none */
+    bool is_complete;     /* no segment has been lost since the last scan */
+    bool has_base;        /* a base backup at least as recent as the slot's */
+    struct base base;     /* the newest base backup; pos.index 0: none */
+    uint64_t verified_ms; /* time of the last verification, or the timeline's start */
+};
+
+/* What this leader has observed in the repository. Unlike scan_result, jobs never write it. */
+struct observed_state {
+    uint64_t until_ms;   /* the latest restorable time; 0: none, or no scan yet */
+    uint64_t base_index; /* of the newest base backup */
+    uint64_t due_index;  /* the log once reached this entry, but now ends earlier; 0: no loss */
+    bool has_loss;       /* a loss that only a new base backup can repair */
+};
+
+void observed_update(struct observed_state *observed, const struct scan_target *expected,
+                     const struct scan_result *found);
+/* Whether the repository still has less than the slot claims, given that the log has been uploaded
+ * up to put_index. */
+bool observed_is_incomplete(const struct observed_state *observed, uint64_t put_index);
+
+/* Runs in a job. Every upload follows a scan, so this fails if the timeline needs keys that this
+ * member lacks. */
+bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
+                   const struct scan_target *expected, struct scan_result *ret_found) MUST_USE;
+
+struct ship {
+    struct repository_job job;
+    enum ship_step step;
+    uint64_t term;         /* in which this member is the leader */
+    uint64_t scanned_term; /* of the last scan that found the timeline */
+    struct log_reader *log;
+    struct log_reader_batch batch; /* lent to the job */
+    uint64_t borrowed_ms;
+    bool is_held; /* `batch` is borrowed, and waits for node_confirm */
+    struct timeline_id timeline;
+    struct timeline_text
+        adopted; /* a timeline that this leader has started, until its first scan */
+    struct scan_target expected;
+    struct scan_result found;
+    struct observed_state observed;
+    uint64_t scan_ms;         /* time of the next scan */
+    struct segment previous;  /* the last segment known to be ours; last.index 0: none */
+    struct segment segment;   /* being uploaded */
+    bool is_slot_only;        /* `segment` has only slot updates */
+    struct segment slot_only; /* the last such segment after the slot; last.index 0: none */
+    struct segment theirs;    /* the segment found under the name of ours; last.index 0: damaged */
+    bool has_conflict;        /* the name was occupied */
+    uint64_t begin_index;     /* the log restarts after this entry; 0: it is contiguous */
+    uint64_t ahead_index;     /* scan_result.ahead began here at the last scan; 0: there was none */
+    uint64_t slot_index;      /* the slot's index at the last scan */
+    bool is_after_gap;        /* not uploaded, because the previous segment is missing */
+    uint64_t own_checksum;    /* of our entries up to the log's next index */
+    uint64_t stored_bytes;    /* of the segment */
+    uint64_t shipped_term;    /* in which this member last stored a segment */
+    uint64_t waits_since_ms;  /* 0: nothing is waiting */
+};
+
+struct archive {
+    struct archive_options options;
+    struct archive_counters counters;
+    struct chain chain;
+    struct ship ship;
+    struct upload upload;
+    struct drain drain;
+    /* The slot's target value. The replicated slot catches up as its commands commit. */
+    struct replication_slot wanted;
+    struct request slot_request;
+    uint8_t slot_command[REPL_SLOT_COMMAND_BYTES_MAX];
+    bool slot_in_flight;
+    bool slot_needs_entry; /* write it even if it is up to date, to advance the log */
+    uint64_t opened_ms;    /* wall clock */
+    uint64_t verified_ms;  /* time of the last verification, or the timeline's start */
+    uint64_t wake_ms;      /* when the next turn is needed */
+    bool is_stopped;
+};
+
+/* Call at the end of each job. If the archive is stopped, this releases what the job has used. */
+void archive_on_job_end(struct archive *a);
+
+/* Initializes a job of this archive, which backs off exponentially after failures. */
+void archive_job_init(struct repository_job *job, struct archive *a);
+
+static inline struct archive *archive_of(const struct repository_job *job)
+{
+    return job->options.owner;
+}
+
+/* Returns the current slot, or NULL if there is none yet. */
+const struct replication_slot *archive_slot(const struct archive *a);
+
+/* Returns this member's term if it leads a cluster that has formed, or else 0. */
+uint64_t archive_leader_term(const struct archive *a);
+
+/* Whether the slot has yet to reach `wanted`. */
+bool archive_slot_lags(const struct archive *a);
+
+/* Whether the leader's log lacks this archived entry. `revision` is the one after it; 0: unknown.
+ */
+bool archive_log_lacks(const struct archive *a, struct raft_pos pos, int64_t revision);
+
+/* Returns the header, still to be completed by segment_pack, of the segment that follows
+ * `previous`. */
+struct segment segment_after(const struct segment *previous, const struct timeline_id *timeline,
+                             const struct log_reader_batch *batch);
+
+void ship_init(struct archive *a);
+void ship_turn(struct archive *a, uint64_t now_ms);
+/* Whether this leader has yet to check that the archive has nothing that its log lacks. */
+bool ship_awaits_scan(const struct archive *a);
+void ship_stop(struct archive *a);
+void ship_close(struct archive *a);
+
+void upload_init(struct archive *a);
+/* Queues a base backup of the timeline that is being shipped. */
+void upload_begin(struct archive *a);
+/* Whether the snapshot is taken, so that shipping can resume after base.pos. */
+bool upload_has_position(const struct upload *u);
+bool upload_is_over(const struct upload *u);
+void upload_turn(struct archive *a, uint64_t now_ms);
+void upload_stop(struct archive *a);
+void upload_close(struct archive *a);
+
+#endif

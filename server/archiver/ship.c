@@ -1,0 +1,524 @@
+/* Ships the log to the repository, one segment at a time. Only the leader ships, but two leaders
+ * may overlap briefly, and the previous leader may have crashed between uploading a segment and
+ * advancing the slot. A segment is therefore named after its first index, and uploaded only if that
+ * name is free:
+ *   1. SHIP_SCAN     Read the segment that ends at the slot's index, and compare the end of the
+ *                    archive with the log.
+ *   2. SHIP_RUN      Upload the next segment, provided that the previous one still exists.
+ *   3. SHIP_COMPARE  Another writer has stored a segment at this index. If it matches our log,
+ *                    continue after it. If it is damaged, start a new timeline (SHIP_FORK).
+ *
+ * Only committed entries are archived, so a leader's log has them all. If it does not, either this
+ * leader has been deposed, or another copy of the cluster has written them (chain_diverge). */
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "server/archiver/internal.h"
+
+static void log_close(struct ship *s)
+{
+    log_reader_close(s->log);
+    s->log = NULL;
+    s->is_held = false;
+    s->waits_since_ms = 0;
+}
+
+/* Starts shipping at next_index. Returns false if out of memory. */
+static bool ship_from(struct archive *a, uint64_t next_index)
+{
+    struct ship *s = &a->ship;
+    s->log = log_reader_open(a->options.node, next_index);
+    if (!s->log)
+        return false;
+    s->step = SHIP_RUN;
+    s->expected.since = s->previous;
+    s->expected.new_segments = 0;
+    s->scan_ms = io_now_ms(a->options.io) + ARCHIVE_SCAN_MS;
+    return true;
+}
+
+/* ---- starting a new timeline, or resuming after a gap ---- */
+
+/* Requests a timeline that shares this one's log up to `index`. Shipping starts over once the slot
+ * names it. */
+static void fork_after(struct archive *a, uint64_t index)
+{
+    log_close(&a->ship);
+    a->ship.step = SHIP_FORK;
+    chain_fork(a, index);
+}
+
+static void on_divergence(struct archive *a, uint64_t shared_index)
+{
+    struct ship *s = &a->ship;
+    LOG_WARNF("the archive has entries that this leader lacks",
+              log_text("timeline", s->timeline.name), log_number("after_index", shared_index));
+    log_close(s);
+    s->step = SHIP_FORK;
+    if (s->term == a->chain.now.term)
+        chain_diverge(a, shared_index);
+}
+
+/* The log was trimmed before it was archived, because the repository was unreachable for too
+ * long. */
+static void on_gap(struct archive *a)
+{
+    a->counters.gaps++;
+    LOG_WARNF("log entries were trimmed before they were archived: point-in-time recovery has a "
+              "gap until the next base backup",
+              log_number("from_index", log_reader_next(a->ship.log)));
+    log_close(&a->ship);
+    a->ship.step = SHIP_BEGIN;
+    upload_begin(a);
+}
+
+/* Once the base backup's snapshot is taken, resumes shipping after it. */
+static void begin_turn(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    const struct upload *u = &a->upload;
+    if (!upload_has_position(u)) {
+        if (upload_is_over(u))
+            s->step = SHIP_SCAN;
+        return;
+    }
+    s->previous = (struct segment){ .last = u->base.pos, .revision = u->base.revision };
+    s->begin_index = u->base.pos.index;
+    s->slot_index = s->ahead_index = 0;
+    if (!ship_from(a, s->begin_index + 1))
+        return; /* retried in the next turn */
+    a->wanted.index = s->begin_index;
+    a->wanted.wall_ms = u->base.wall_ms;
+    a->wanted.base_index = a->wanted.base_ms = 0;
+}
+
+/* ---- SHIP_SCAN ---- */
+
+static bool scan_run(struct repository_job *job)
+{
+    struct ship *s = &archive_of(job)->ship;
+    return scan_timeline(job, &s->timeline, &s->expected, &s->found);
+}
+
+/* The repository may have been rolled back, for example by being restored itself. Later segments
+ * then do not connect to the remaining ones, so a new base backup is needed. */
+static void losses_report(struct archive *a)
+{
+    const struct ship *s = &a->ship;
+    bool lacks_base = !s->found.has_base && a->wanted.base_index > 0;
+    if (s->found.is_complete && !lacks_base)
+        return;
+    LOG_WARNF("the repository has lost files; taking a new base backup",
+              log_text("timeline", s->timeline.name),
+              log_text("missing", lacks_base ? "base backups" : "log"));
+    a->wanted.base_index = 0;
+    a->wanted.base_ms = 0;
+}
+
+/* Adopts a base backup that an earlier leader completed, but did not record in the slot. */
+static void base_adopt(struct archive *a)
+{
+    const struct scan_result *found = &a->ship.found;
+    if (!found->has_base || found->base.pos.index <= a->wanted.base_index)
+        return;
+    /* After a gap or a loss, the log may not connect to an older base backup. */
+    if (a->wanted.base_index == 0 && found->base.pos.index < a->wanted.index)
+        return;
+    a->wanted.base_index = found->base.pos.index;
+    a->wanted.base_ms = found->base.wall_ms;
+}
+
+static void on_scanned(struct repository_job *job, bool ok)
+{
+    struct archive *a = archive_of(job);
+    struct ship *s = &a->ship;
+    const struct replication_slot *slot = archive_slot(a);
+    if (!ok || s->step != SHIP_SCAN || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
+        return;
+    if (archive_log_lacks(a, s->found.ahead.last, s->found.ahead.revision) ||
+        archive_log_lacks(a, s->found.base.pos, s->found.base.revision)) {
+        on_divergence(a, slot->index);
+        return;
+    }
+    observed_update(&s->observed, &s->expected, &s->found);
+    if (!s->found.has_timeline) {
+        LOG_WARNF("the timeline cannot be continued; starting a new one",
+                  log_text("timeline", s->timeline.name), log_text("why", s->found.why.message));
+        fork_after(a, slot->index);
+        return;
+    }
+    s->scanned_term = s->term;
+    s->previous = s->found.last;
+    s->begin_index = 0;
+    s->slot_index = slot->index;
+    s->ahead_index = s->found.ahead.first_index;
+    a->verified_ms = s->found.verified_ms;
+    base_adopt(a);
+    losses_report(a);
+    if (s->slot_only.first_index == s->previous.last.index + 1) /* the scan stops at the slot */
+        s->previous = s->slot_only;
+    ship_from(a, s->previous.last.index + 1);
+    s->expected.since = s->found.last;
+    s->expected.scan_count++;
+}
+
+static void scan_turn(struct archive *a, uint64_t now_ms)
+{
+    struct ship *s = &a->ship;
+    const struct replication_slot *slot = archive_slot(a);
+    if (!slot || slot->has_ended || !repository_job_may_begin(&s->job, now_ms, &a->wake_ms) ||
+        !timeline_id_parse(slot->timeline, &s->timeline))
+        return;
+    /* No point before a timeline's first base backup can be restored, so that does not wait. */
+    if (slot->base_index == 0 && strcmp(slot->timeline, s->adopted.text) == 0)
+        upload_begin(a);
+    s->adopted.text[0] = '\0';
+    a->wanted = *slot;
+    s->expected.slot = *slot;
+    s->expected.last_index = node_status(a->options.node).last_index;
+    struct io *io = a->options.io;
+    s->expected.updates_hold = true;
+    s->expected.incident_ms = incidents_open(node_incidents(a->options.node), io->ops->wall_ms(io),
+                                             INCIDENT_PRUNE_HOLD_MS)
+                                  .first_ms;
+    repository_job_begin(&s->job, scan_run, on_scanned);
+}
+
+/* ---- SHIP_RUN ---- */
+
+/* A repository that was rolled back has lost its newest segments. Uploading another one would hide
+ * the gap from the next leader, which does not know what should be there. */
+static bool gap_find(struct repository_job *job)
+{
+    struct ship *s = &archive_of(job)->ship;
+    struct segment found;
+    s->is_after_gap = false;
+    if (s->previous.first_index == 0)
+        return true; /* the first segment of the timeline, or after a base backup */
+    enum fetch_err err = fetch_segment_header(job->repository, &s->timeline,
+                                              s->previous.first_index, &found, &job->error);
+    s->is_after_gap = err == FETCH_ABSENT;
+    return err != FETCH_FAILED;
+}
+
+static bool put_run(struct repository_job *job)
+{
+    struct ship *s = &archive_of(job)->ship;
+    uint8_t *bytes;
+    size_t size;
+    s->has_conflict = false;
+    if (!gap_find(job) || s->is_after_gap)
+        return s->is_after_gap;
+    if (!segment_pack(repository_keys(job->repository), &s->segment, s->batch.entries,
+                      s->batch.count, &bytes, &size))
+        return error_set(&job->error, "out of memory");
+    struct object_path name = path_segment(&s->timeline, s->segment.first_index);
+    enum repository_err err = repository_create(job->repository, name.text, slice_of(bytes, size));
+    s->stored_bytes = size;
+    free(bytes);
+    if (err != REPOSITORY_E_EXISTS && err != REPOSITORY_E_OBSTRUCTED)
+        return err == REPOSITORY_OK || repository_job_fail(job);
+    s->has_conflict = true;
+    enum fetch_err read =
+        err == REPOSITORY_E_OBSTRUCTED
+            ? FETCH_DAMAGED
+            : fetch_segment_header(job->repository, &s->timeline, s->segment.first_index,
+                                   &s->theirs, &job->error);
+    if (read == FETCH_DAMAGED)
+        s->theirs = (struct segment){ .first_index = s->segment.first_index };
+    return read == FETCH_OK || read == FETCH_DAMAGED;
+}
+
+/* Records that the timeline matches our log up to the end of this segment. */
+static void advance_past(struct archive *a, const struct segment *segment)
+{
+    /* Scans stop at the slot, so they count a slot-only segment once another one follows it. */
+    uint64_t slot_only = a->ship.slot_only.first_index;
+    a->ship.expected.new_segments += slot_only != 0 && slot_only == a->ship.previous.first_index;
+    a->ship.previous = *segment;
+    a->ship.expected.new_segments++;
+    a->wanted.index = segment->last.index;
+    a->wanted.wall_ms = segment->wall_max_ms;
+}
+
+static void on_put(struct repository_job *job, bool ok)
+{
+    struct archive *a = archive_of(job);
+    struct ship *s = &a->ship;
+    if (!s->log || s->step != SHIP_RUN) {
+        log_close(s); /* leadership was lost, or the archive is stopping */
+        return;
+    }
+    bool is_put = ok && !s->has_conflict && !s->is_after_gap;
+    log_reader_return(s->log, is_put ? s->segment.last.index + 1 : s->segment.first_index);
+    s->waits_since_ms = 0;
+    if (ok && s->is_after_gap) {
+        log_close(s);
+        s->slot_only = (struct segment){ 0 };
+        s->step = SHIP_SCAN;
+    } else if (is_put) {
+        s->shipped_term = s->term;
+        a->counters.segments++;
+        a->counters.segment_bytes += s->stored_bytes;
+        if (s->is_slot_only)
+            s->previous = s->slot_only = s->segment;
+        else
+            advance_past(a, &s->segment);
+    } else if (ok) {
+        a->counters.conflicts++;
+        s->own_checksum = s->theirs.prev_checksum;
+        s->step = SHIP_COMPARE;
+    }
+}
+
+/* The first segment does not wait for a change; it can carry the slot update. After a gap, only a
+ * segment shows standbys that they need a new copy, and shows our next scan that nothing else is
+ * missing. */
+static bool is_first_segment(const struct ship *s)
+{
+    return s->begin_index > 0 && s->previous.first_index == 0;
+}
+
+/* Whether only slot updates are waiting. They are shipped once the cluster is idle, without
+ * advancing the slot again. Otherwise a promoted cluster would fork before them, and members that
+ * have flushed them could not follow it. A fenced cluster flushes nothing more
+ * (server/node/replica/flush.c). */
+static bool has_slot_updates(const struct archive *a)
+{
+    const struct node *node = a->options.node;
+    return log_reader_next(a->ship.log) <= node_machine_state(node)->applied.index &&
+           !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MOVED);
+}
+
+/* Whether enough entries have waited long enough to be worth a segment. A new leader cannot know
+ * how long they have, and a series of short terms would otherwise ship nothing. */
+static bool is_due(struct archive *a, uint64_t now_ms)
+{
+    struct ship *s = &a->ship;
+    struct log_reader_waiting waiting = log_reader_waiting(s->log);
+    bool has_changes = waiting.any || is_first_segment(s);
+    if (!has_changes && !has_slot_updates(a))
+        return false;
+    if (s->waits_since_ms == 0 || (s->is_slot_only && has_changes))
+        s->waits_since_ms = now_ms;
+    s->is_slot_only = !has_changes;
+    uint64_t due_ms = s->waits_since_ms + (s->is_slot_only ? ARCHIVE_IDLE_MS : ARCHIVE_SEGMENT_MS);
+    bool is_new_leader = s->shipped_term != s->term && s->previous.first_index != 0;
+    if (waiting.bytes >= ARCHIVE_SEGMENT_BYTES || now_ms >= due_ms ||
+        (has_changes && (a->drain.step == DRAIN_RUNNING || is_new_leader)))
+        return true;
+    if (due_ms < a->wake_ms)
+        a->wake_ms = due_ms;
+    return false;
+}
+
+/* The log restarts after a base backup. The next leader must know where, or its segments would
+ * overlap ours, so the slot is updated before the first segment is shipped. */
+static bool slot_has_begin(const struct archive *a)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    return a->ship.begin_index == 0 || slot->index >= a->ship.begin_index;
+}
+
+/* Ends the batch at the slot's index. If the repository has less than the slot claims, the log may
+ * have restarted there. */
+static void batch_cut(struct ship *s)
+{
+    uint64_t next = log_reader_next(s->log);
+    if (next > s->slot_index || s->batch.count <= s->slot_index + 1 - next)
+        return;
+    s->batch.count = (size_t)(s->slot_index + 1 - next);
+    s->batch.digest = (struct node_digest){ 0 }; /* unknown at that index */
+}
+
+/* Scans the repository periodically, so that a loss is not first noticed during a restore. */
+static bool scan_is_due(const struct archive *a, uint64_t now_ms)
+{
+    return now_ms >= a->ship.scan_ms && !archive_slot_lags(a);
+}
+
+struct segment segment_after(const struct segment *previous, const struct timeline_id *timeline,
+                             const struct log_reader_batch *batch)
+{
+    return (struct segment){
+        .timeline = *timeline,
+        .first_index = batch->entries[0].pos.index,
+        .revision_before = previous->revision,
+        .revision = batch->digest.revision,
+        .prev_checksum = previous->checksum,
+        .state_hash = batch->digest.state_hash,
+    };
+}
+
+/* A segment records the revision and the state hash after its last entry. If they were wrong, no
+ * restore could get past it. */
+static void put_if_confirmed(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    uint64_t last = s->batch.entries[s->batch.count - 1].pos.index;
+    s->is_held = node_confirm(a->options.node, last, s->borrowed_ms) != NODE_CONFIRMED;
+    if (!s->is_held)
+        repository_job_begin(&s->job, put_run, on_put);
+}
+
+static void run_turn(struct archive *a, uint64_t now_ms)
+{
+    struct ship *s = &a->ship;
+    if (!repository_job_may_begin(&s->job, now_ms, &a->wake_ms))
+        return;
+    if (scan_is_due(a, now_ms)) {
+        log_close(s);
+        s->step = SHIP_SCAN;
+        scan_turn(a, now_ms);
+        return;
+    }
+    if (s->is_held) {
+        put_if_confirmed(a);
+        return;
+    }
+    if (!slot_has_begin(a) || !is_due(a, now_ms))
+        return;
+    switch (log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &s->batch)) {
+    case LOG_READER_BATCH:
+        batch_cut(s);
+        s->segment = segment_after(&s->previous, &s->timeline, &s->batch);
+        s->borrowed_ms = now_ms;
+        put_if_confirmed(a);
+        break;
+    case LOG_READER_AGAIN:
+        break;
+    case LOG_READER_TRIMMED:
+        on_gap(a);
+        break;
+    }
+}
+
+/* ---- SHIP_COMPARE ---- */
+
+static void on_obstacle(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    LOG_WARNF("the next segment's name is occupied by a file that cannot be continued; starting a "
+              "new timeline",
+              log_text("timeline", s->timeline.name), log_number("index", s->theirs.first_index));
+    fork_after(a, s->theirs.first_index - 1);
+}
+
+/* A segment with the right entries may still not connect to the previous one, if that has been
+ * written again after a loss. */
+static void on_compared(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    if (s->own_checksum != s->theirs.checksum) {
+        on_divergence(a, s->theirs.first_index - 1);
+    } else if (s->theirs.prev_checksum != s->previous.checksum && s->theirs.prev_checksum != 0) {
+        on_obstacle(a);
+    } else {
+        advance_past(a, &s->theirs);
+        s->step = SHIP_RUN;
+    }
+}
+
+static void compare_turn(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    struct log_reader_batch batch;
+    if (s->theirs.last.index == 0) {
+        on_obstacle(a);
+        return;
+    }
+    if (s->theirs.last.index > node_status(a->options.node).last_index) {
+        on_divergence(a, s->theirs.first_index - 1);
+        return;
+    }
+    enum log_reader_outcome outcome = log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &batch);
+    if (outcome == LOG_READER_TRIMMED)
+        on_gap(a);
+    if (outcome != LOG_READER_BATCH)
+        return;
+    uint64_t next = log_reader_next(s->log);
+    size_t left = (size_t)(s->theirs.last.index + 1 - next);
+    size_t count = batch.count < left ? batch.count : left;
+    s->own_checksum = segment_checksum(s->own_checksum, batch.entries, count);
+    log_reader_return(s->log, next + count);
+    if (count < left)
+        a->wake_ms = 0; /* continue in the next turn */
+    else
+        on_compared(a);
+}
+
+/* ---- turns ---- */
+
+void ship_init(struct archive *a)
+{
+    archive_job_init(&a->ship.job, a);
+}
+
+/* Another leader may have shipped in the meantime, so each term starts with a scan. So does each
+ * timeline. */
+static bool leads(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    const struct replication_slot *slot = archive_slot(a);
+    uint64_t term = archive_leader_term(a);
+    bool leads = term != 0;
+    bool has_moved =
+        a->wanted.timeline[0] != '\0' && (!slot || strcmp(slot->timeline, a->wanted.timeline) != 0);
+    if (term == s->term && !has_moved)
+        return leads;
+    if (s->job.is_running)
+        return false; /* the job still uses log entries */
+    log_close(s);
+    s->term = term;
+    s->observed = (struct observed_state){ 0 };
+    s->expected = (struct scan_target){ .new_segments = 0 };
+    s->slot_only = (struct segment){ 0 };
+    s->step = leads ? SHIP_SCAN : SHIP_IDLE;
+    a->wanted.timeline[0] = '\0';
+    a->upload.has_next = false; /* it would go to a timeline that has not been scanned */
+    return leads;
+}
+
+void ship_turn(struct archive *a, uint64_t now_ms)
+{
+    if (!leads(a))
+        return;
+    switch (a->ship.step) {
+    case SHIP_IDLE:
+    case SHIP_FORK:
+        break;
+    case SHIP_SCAN:
+        scan_turn(a, now_ms);
+        break;
+    case SHIP_BEGIN:
+        begin_turn(a);
+        break;
+    case SHIP_RUN:
+        run_turn(a, now_ms);
+        break;
+    case SHIP_COMPARE:
+        compare_turn(a);
+        break;
+    }
+}
+
+bool ship_awaits_scan(const struct archive *a)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    return slot && !slot->has_ended && a->ship.scanned_term != a->chain.now.term;
+}
+
+void ship_stop(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    repository_job_stop(&s->job);
+    s->step = SHIP_IDLE;
+    if (!s->job.is_running)
+        log_close(s);
+}
+
+void ship_close(struct archive *a)
+{
+    log_close(&a->ship);
+    repository_job_close(&a->ship.job);
+}

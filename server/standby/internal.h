@@ -1,0 +1,182 @@
+/* internal.h: the state of the standby role. read.c follows the archive, succeed.c stores the
+ * record of a promotion, standby.c chooses the next step, and status.c reports. One job runs at a
+ * time, apart from those of the log receiver and the group check. A promotion may also leave behind
+ * a job that hangs. */
+#ifndef SERVER_STANDBY_INTERNAL_H
+#define SERVER_STANDBY_INTERNAL_H
+
+#include "proto/entry.h"
+#include "server/archiver/successor.h"
+#include "server/standby/archive_cursor.h"
+#include "server/standby/backfill.h"
+#include "server/standby/group_check.h"
+#include "server/standby/log_receiver.h"
+#include "server/standby/promotion.h"
+#include "server/standby/silence.h"
+#include "server/standby/standby.h"
+
+#define HASH_MISMATCH_TEXT                                                                      \
+    "this standby's state differs from the cluster's: stop it, move its data directory aside, " \
+    "and "                                                                                      \
+    "start it again; please report this as a bug"
+
+#define LOG_ENDS_EARLY_TEXT "the archive's log ends before its newest base backup"
+
+enum standby_state {
+    STANDBY_FOLLOWING,
+    STANDBY_REPLACING,    /* a new copy is ready, and the process is about to restart with it */
+    STANDBY_INCONSISTENT, /* its state hash differs from the cluster's, so it stops following */
+};
+
+enum promotion_state {
+    PROMOTION_NONE,
+    PROMOTION_REQUESTED, /* by the operator */
+    PROMOTION_BY_PEER, /* by another standby of the group, whose promotion point is in next_role */
+};
+
+struct pending_promotion {
+    enum promotion_state state;
+    uint64_t applied_index;      /* when it was requested */
+    struct raft_pos fence;       /* of a switchover; zero: none */
+    uint64_t hash_at_point;      /* this standby's state hash at the promotion point; 0: unknown */
+    uint64_t archive_timeout_ms; /* after this long, it proceeds without an unreachable archive */
+    struct node_caller caller;   /* its name is in caller_name */
+    uint8_t caller_name[ENTRY_USER_BYTES_MAX];
+    char instead_of[TIMELINE_WRITER_BYTES];
+    uint64_t lease_end_ms; /* of the old cluster, once the record is stored */
+    struct error refusal;  /* why the last one was abandoned */
+};
+
+/* The state of standby_check_promotion. */
+struct promotion_dry_run {
+    bool is_requested; /* its job has not started */
+    bool is_running;
+    char instead_of[TIMELINE_WRITER_BYTES];
+    struct raft_pos applied;    /* the entry whose timeline is checked */
+    struct error check_error;   /* the last result */
+    struct heartbeat found;     /* written by the job */
+    struct heartbeat heartbeat; /* what the last finished job found */
+};
+
+/* What a job needs in order to judge the current timeline on behalf of a promotion. */
+struct promotion_view {
+    bool is_active; /* the operator has requested a promotion, or its dry run */
+    uint64_t standby_id;
+    uint64_t epoch;           /* of the applied state */
+    uint64_t requested_index; /* the applied index when it was requested */
+    uint64_t fence_index;     /* of the entry that fenced the cluster for a switchover; 0: none */
+    char instead_of[TIMELINE_WRITER_BYTES];
+    bool without_archive;
+};
+
+struct standby {
+    const struct role_config *config;
+    enum standby_state state;
+    const char *replace_reason; /* static; for STANDBY_REPLACING */
+    bool is_replaced_archived;  /* the archive has all writes of the data that is replaced */
+    struct pending_promotion promotion;
+    struct promotion_dry_run dry_run;
+    struct group_check group_check; /* the other half of the dry run */
+    struct late_join late_join;
+    struct lifecycle_event next_role; /* EVENT_NONE: none */
+    struct role_change change;
+    struct log_receiver log_receiver;
+    struct probe probe;
+    struct silence silence;
+    struct repository_job job;
+    uint64_t opened_ms;
+    uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */
+    uint64_t wall_ms;
+    uint32_t empty_polls;           /* consecutive polls that found no new segment */
+    uint32_t gap_polls;             /* the same, while a base backup is beyond the end of the log */
+    uint32_t promotion_empty_polls; /* empty polls since the promotion was requested */
+    uint64_t feed_ms;               /* how long the last read took to sync and apply */
+    bool batch_ends_log;            /* that read found no further segment */
+    uint64_t progress_ms;  /* like responded_ms, but ignores responses that leave the end unknown */
+    uint64_t responded_ms; /* time of the last archive response or PROMOTE request */
+    uint64_t epoch_min;    /* members of an older epoch have been superseded */
+    uint64_t backfill_ms;  /* earliest retry after a failed backfill */
+    bool has_followed;     /* since startup */
+    uint64_t stalled_ms;   /* the start of the last job that was reported as hanging */
+    /* Of the last record that a job has tried to store; 0: none. That job may never end. */
+    _Atomic uint64_t record_epoch;
+    /* Owned by the repository job while it runs. */
+    uint64_t cluster_id;          /* copied from the node, which the job must not access */
+    struct lineage own;           /* of node_lineage_required */
+    struct raft_pos at;           /* the job reads the entry after this one */
+    struct archive_cursor cursor; /* where that entry is in the archive */
+    bool cannot_record;           /* the promotion's last attempt to store its record has failed */
+    bool needs_rescan;            /* the timeline must be looked up again */
+    uint64_t scanned_ms;
+    bool seeks_base;   /* the log has ended before a base backup or the minimum recovery point */
+    bool has_conflict; /* by the last segment: the job only finds newest_base */
+    /* Set after ARCHIVE_CURSOR_GONE and ARCHIVE_CURSOR_DIVERGED; zero: none. */
+    struct lineage_pos newest_base;
+    enum cursor_err cursor_err;
+    enum fetch_err err;
+    struct promotion_view view;
+    struct successor successor; /* the promotion's record; epoch 0: not made yet */
+    struct error verdict;       /* why the promotion is refused; unset: it is not */
+    bool is_recorded;           /* the record is the current one */
+    struct pending_segment pending_segment;
+    struct backfill backfill;
+};
+
+static inline bool standby_is_promoting(const struct standby *s)
+{
+    return s->promotion.state != PROMOTION_NONE;
+}
+
+/* ---- standby.c ---- */
+
+/* The life cycle, for the role manager. `s` must be zeroed. */
+void standby_init(struct standby *s, const struct role_config *config);
+void standby_turn_end(struct standby *s, uint64_t now_ms);
+void standby_stop(struct standby *s);
+bool standby_is_idle(const struct standby *s);
+void standby_done(struct standby *s);
+
+/* Records an archive failure, and schedules a retry. */
+void standby_fail(struct standby *s, const char *why);
+
+/* Abandons the promotion, and tells the operator why. */
+void standby_refuse(struct standby *s, const char *why);
+
+/* ---- succeed.c ---- */
+
+/* Fills in `view` for the next job. */
+void succeed_view_update(struct standby *s, const char *instead_of);
+
+/* In a job: locates the entry after `at` on the way to the timeline that this standby follows. */
+enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
+                                    struct archive_cursor *ret_cursor) MUST_USE;
+
+/* Returns false, and says why, if the promotion in `view` must not supersede this timeline. */
+bool succeed_check(const struct promotion_view *view, const struct timeline_record *current,
+                   struct error *why) MUST_USE;
+
+/* Starts the job that stores the record. If it becomes current, next_role gets its first term. */
+void succeed_begin(struct standby *s);
+void succeed_dry_run_begin(struct standby *s);
+
+/* ---- read.c ---- */
+
+/* Reads the next segment into `pending_segment`. standby_read_feed appends it in later turns. */
+void standby_read_begin(struct standby *s, uint64_t now_ms);
+void standby_read_feed(struct standby *s);
+/* Whether polling can pause, because the archive has nothing that members have not already sent. */
+bool standby_read_is_idle(const struct standby *s, uint64_t now_ms);
+
+/* Stops following, and refuses clients and promotions until the data directory is deleted. */
+void standby_on_hash_mismatch(struct standby *s);
+
+/* As far as the standby knows: the fence may have been lifted since. */
+bool standby_is_fenced(const struct standby *s);
+/* Whether a switchover is promoting this standby, which still lacks entries before the fence. */
+bool standby_awaits_fence(const struct standby *s);
+
+bool standby_may_follow_members(const struct standby *s);
+/* Backfills at the end of the archive, if no member responds. Returns whether it has work to do. */
+bool standby_backfill_turn(struct standby *s, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,405 @@
+#include "server/standby/standby.h"
+
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/cluster/admit.h"
+#include "server/node/follow.h"
+#include "server/node/min_point.h"
+#include "server/standby/internal.h"
+#include "server/standby/rejoin.h"
+#include "state/members/epoch.h"
+
+enum {
+    LOG_FULL_MS = 10, /* while the log has no space for the rest of a segment */
+    /* If promoted by a peer, it waits this long for a failing archive, which may save a snapshot
+     * transfer. */
+    BY_PEER_TIMEOUT_MS = 5000,
+    STALL_MS = 10000, /* after this long, a repository job counts as failing */
+};
+
+void standby_fail(struct standby *s, const char *why)
+{
+    s->needs_rescan = true;
+    if (repository_job_defer(&s->job, ROLE_RETRY_MS, why))
+        LOG_WARNF("cannot follow the archive; retrying", log_text("why", why));
+}
+
+/* Jobs of the log receiver do not count: they run independently. */
+static bool is_busy(const struct standby *s)
+{
+    return s->job.is_running || s->change.is_running || s->late_join.is_running;
+}
+
+/* ---- role changes ---- */
+
+static void on_role_change_failure(struct role_change *change, const char *why)
+{
+    struct standby *s = LIST_ENTRY(change, struct standby, change);
+    repository_job_defer(&s->job, ROLE_RETRY_MS, why);
+}
+
+/* Terms never decrease, even if the data is set aside. A standby that has followed a higher epoch
+ * would pull the new cluster into that one, which would then pass for the cluster that began it. */
+static bool has_passed(const struct standby *s, uint64_t first_term)
+{
+    return epoch_of(node_status(s->config->node).raft.term) > epoch_of(first_term);
+}
+
+/* A peer's promotion replaces this standby's own, unless that already has its first term. */
+static void peer_promotion_adopt(struct standby *s)
+{
+    const struct node_promotion_request *request = node_promotion_request(s->config->node);
+    if (request->first_term == 0 || s->next_role.promotion.first_term != 0 ||
+        has_passed(s, request->first_term))
+        return;
+    LOG_INFOF("joining the cluster that another promoted standby is forming",
+              log_number("index", request->point.pos.index));
+    if (!standby_is_promoting(s))
+        standby_promote(s, &(struct standby_promotion){ .instead_of = "" });
+    s->promotion.state = PROMOTION_BY_PEER;
+    s->promotion.fence = (struct raft_pos){ 0 };
+    s->next_role = (struct lifecycle_event){ .kind = EVENT_PROMOTED,
+                                             .promotion.first_term = request->first_term,
+                                             .promotion.bumps = request->bumps,
+                                             .promotion.point = request->point };
+    s->progress_ms = s->responded_ms = io_now_ms(s->config->io);
+    if (s->promotion.archive_timeout_ms > BY_PEER_TIMEOUT_MS)
+        s->promotion.archive_timeout_ms = BY_PEER_TIMEOUT_MS;
+}
+
+/* The node remembers only recent hashes, and the archive may extend far beyond the promotion
+ * point. */
+static void point_hash_keep(struct standby *s)
+{
+    struct node_digest digest;
+    if (s->promotion.state == PROMOTION_BY_PEER &&
+        node_digest_at(s->config->node, s->next_role.promotion.point.pos.index, &digest))
+        s->promotion.hash_at_point = digest.state_hash;
+}
+
+/* The repository can delay a record for as long as it likes, so a promotion's caller must stay
+ * authorised until the new role is being saved. */
+static bool is_revocable(const struct standby *s)
+{
+    return s->next_role.kind == EVENT_PROMOTED && s->promotion.state != PROMOTION_BY_PEER &&
+           s->change.role.kind != EVENT_PROMOTED;
+}
+
+/* A member may know that the caller has been revoked. */
+static bool awaits_probe(const struct standby *s)
+{
+    return is_revocable(s) && s->promotion.caller.is_client && !probe_is_done(&s->probe);
+}
+
+/* Requires two empty polls, because only the poll after the first one rescans the archive. They
+ * need not be consecutive, since the old cluster may still be writing continuously. */
+static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
+{
+    return standby_is_promoting(s) && !standby_awaits_fence(s) && !awaits_probe(s) &&
+           ((s->promotion_empty_polls > 1 && s->empty_polls > 0) ||
+            (error_is_set(&s->job.last_error) &&
+             now_ms - s->progress_ms >= s->promotion.archive_timeout_ms));
+}
+
+/* Detects that the group formed a cluster while this standby was down: the log then lists it as a
+ * member that has never started. Before the fork, the log lists the old cluster's members instead.
+ * A standby that a peer has promoted does not join; one that only the operator has promoted
+ * does, or it would wait for the others forever. Returns the member ID, or 0. */
+static uint64_t late_join_find(const struct standby *s)
+{
+    const struct membership *m = node_membership(s->config->node);
+    if (s->empty_polls == 0 || s->next_role.promotion.first_term != 0 ||
+        s->cursor.fork_index == 0 || m->config_index <= s->cursor.fork_index)
+        return 0;
+    return late_join_member_id(s->config, m);
+}
+
+/* The log alone never makes a standby a member (promotion.h). Returns whether it has work to do. */
+static bool late_join_turn(struct standby *s, uint64_t now_ms)
+{
+    uint64_t id = late_join_find(s);
+    if (id == 0)
+        return false;
+    if (id != s->late_join.confirmed_id)
+        return late_join_confirm_begin(&s->late_join, id, now_ms);
+    s->next_role = (struct lifecycle_event){ .kind = EVENT_INVITED, .assigned.member_id = id };
+    role_change_begin(&s->change, &s->next_role);
+    return true;
+}
+
+/* ---- promotion ---- */
+
+void standby_refuse(struct standby *s, const char *why)
+{
+    error_set(&s->promotion.refusal, "%s", why);
+    LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
+    s->promotion.state = PROMOTION_NONE;
+    s->promotion.fence = (struct raft_pos){ 0 };
+    s->promotion.lease_end_ms = 0;
+    s->next_role = (struct lifecycle_event){ .kind = EVENT_NONE };
+}
+
+/* The rest of the archive may have enabled authentication, or revoked the caller's root role. */
+static bool promotion_is_authorised(struct standby *s)
+{
+    enum etcd_error denial = node_authorise_admin(s->config->node, &s->promotion.caller);
+    if (denial == ETCD_OK)
+        return true;
+    struct error why;
+    error_set(&why, "the caller may not promote this standby: %s", etcd_error_text(denial));
+    standby_refuse(s, why.message);
+    return false;
+}
+
+/* If the fence was lifted, the old cluster may have acknowledged writes that have not arrived yet.
+ * Once the standby's record is stored, the old cluster can no longer lift it. */
+static void switchover_check(struct standby *s)
+{
+    if (s->promotion.fence.index == 0 || s->next_role.promotion.first_term != 0 ||
+        standby_awaits_fence(s) || standby_has_fence(s, s->promotion.fence))
+        return;
+    standby_refuse(s, "the fence of this switchover no longer holds: the old cluster accepts "
+                      "writes again, or has been superseded");
+}
+
+/* For a promotion without a confirmed record. If an attempt to store one has succeeded after all,
+ * any other epoch would be fenced by it. */
+static uint64_t first_term_choose(const struct standby *s, uint64_t last_term)
+{
+    uint64_t attempted = s->record_epoch;
+    return attempted > epoch_of(last_term)
+               ? epoch_first_term(attempted)
+               : epoch_after(last_term, s->config->io->ops->random(s->config->io));
+}
+
+/* Applies the rule of promotion.h to the whole log, including what no source has confirmed since
+ * the last restart. */
+static void initial_member_role_begin(struct standby *s)
+{
+    struct lifecycle_event *next = &s->next_role;
+    struct promotion_point own;
+    if (!node_follow_commit_all(s->config->node) || !role_await_min_point(s->config))
+        return;
+    if (s->promotion.state == PROMOTION_BY_PEER && has_passed(s, next->promotion.first_term)) {
+        standby_refuse(s, "another cluster has superseded the standby that was promoted");
+        return;
+    }
+    promotion_point_make(s->config->node, &own);
+    const char *why =
+        s->promotion.state == PROMOTION_BY_PEER
+            ? promotion_compare(&next->promotion.point, &own, s->promotion.hash_at_point)
+            : NULL;
+    next->promotion.discards = why != NULL;
+    if (why)
+        LOG_WARNF("this standby sets its data aside to join the new cluster", log_text("why", why));
+    if (s->promotion.state != PROMOTION_BY_PEER)
+        next->promotion.point = own;
+    if (next->promotion.first_term == 0)
+        next->promotion.first_term = first_term_choose(s, own.pos.term);
+    role_change_begin(&s->change, &s->next_role);
+}
+
+static bool archive_has_timed_out(const struct standby *s, uint64_t now_ms)
+{
+    return error_is_set(&s->job.last_error) &&
+           now_ms - s->responded_ms >= s->promotion.archive_timeout_ms;
+}
+
+static void role_advance(struct standby *s, uint64_t now_ms)
+{
+    struct lifecycle_event *next = &s->next_role;
+    bool timed_out = archive_has_timed_out(s, now_ms);
+    if (is_revocable(s) && !promotion_is_authorised(s))
+        return;
+    if (next->kind == EVENT_PROMOTED && next->promotion.first_term == 0 && !timed_out) {
+        if (node_follow_commit_all(s->config->node))
+            succeed_begin(s);
+        return;
+    }
+    if (now_ms < s->promotion.lease_end_ms) {
+        s->job.not_before_ms = s->promotion.lease_end_ms;
+        return;
+    }
+    if (next->kind == EVENT_PROMOTED)
+        initial_member_role_begin(s);
+    else
+        role_change_begin(&s->change, &s->next_role);
+}
+
+static void follow_step(struct standby *s, uint64_t now_ms)
+{
+    if (!error_is_set(&s->job.last_error)) /* so that readiness depends on the source */
+        IGNORE(!node_follow(s->config->node, NULL, 0), "an empty batch cannot be rejected");
+    if (is_revocable(s) && node_auth_refusal(s->config->node) == ETCD_E_AUTH_UNKNOWN &&
+        !promotion_is_authorised(s))
+        return; /* the end of the archive may never come, but members can be followed again */
+    if (rejoin_turn(s, now_ms))
+        return;
+    if (standby_read_is_idle(s, now_ms))
+        s->job.not_before_ms = now_ms + ROLE_POLL_MS;
+    else if (standby_backfill_turn(s, now_ms) || late_join_turn(s, now_ms))
+        return;
+    else if (promotion_is_due(s, now_ms))
+        role_advance(s, now_ms);
+    else
+        standby_read_begin(s, now_ms);
+}
+
+static void follow_turn(struct standby *s, uint64_t now_ms)
+{
+    peer_promotion_adopt(s);
+    point_hash_keep(s);
+    if (s->pending_segment.block)
+        standby_read_feed(s);
+    else if (s->dry_run.is_requested)
+        succeed_dry_run_begin(s);
+    else if (now_ms >= s->job.not_before_ms && node_follow_is_applied(s->config->node))
+        follow_step(s, now_ms);
+    if (is_busy(s))
+        return; /* a job owns pending_segment now */
+    bool is_due = s->pending_segment.block || s->job.not_before_ms < now_ms;
+    io_wake_at(s->config->io, is_due ? now_ms + LOG_FULL_MS : s->job.not_before_ms);
+}
+
+/* A call to a file:// repository on a hung mount can be neither cancelled nor timed out. A
+ * promotion that does without the archive therefore leaves the job running, and the restart ends
+ * it. */
+static void stall_turn(struct standby *s, uint64_t now_ms)
+{
+    uint64_t stall_ms = s->job.began_ms + STALL_MS;
+    io_wake_at(s->config->io, now_ms < stall_ms ? stall_ms : now_ms + ROLE_POLL_MS);
+    if (now_ms < stall_ms)
+        return;
+    if (s->stalled_ms != stall_ms &&
+        repository_job_defer(&s->job, 0, "the repository does not respond"))
+        LOG_WARNF("cannot follow the archive", log_text("why", s->job.last_error.message));
+    s->stalled_ms = stall_ms;
+    if (s->state != STANDBY_FOLLOWING || s->log_receiver.hash_differs ||
+        role_change_is_pending(&s->change, now_ms))
+        return;
+    peer_promotion_adopt(s);
+    point_hash_keep(s);
+    if (promotion_is_due(s, now_ms) && archive_has_timed_out(s, now_ms) &&
+        node_follow_is_applied(s->config->node))
+        role_advance(s, now_ms);
+}
+
+void standby_turn_end(struct standby *s, uint64_t now_ms)
+{
+    probe_turn_end(&s->probe);
+    switchover_check(s);
+    log_receiver_turn_end(&s->log_receiver, standby_may_follow_members(s), standby_is_fenced(s));
+    group_check_turn_end(&s->group_check, s->state == STANDBY_FOLLOWING);
+    if (s->job.is_running)
+        stall_turn(s, now_ms);
+    if (is_busy(s))
+        return;
+    if (s->log_receiver.hash_differs && s->state != STANDBY_INCONSISTENT)
+        standby_on_hash_mismatch(s);
+    switch (s->state) {
+    case STANDBY_FOLLOWING:
+        if (!role_change_is_pending(&s->change, now_ms))
+            follow_turn(s, now_ms);
+        break;
+    case STANDBY_REPLACING:
+        if (role_await_min_point(s->config))
+            node_leave(s->config->node,
+                       &(struct lifecycle_event){ .kind = EVENT_COPIED,
+                                                  .is_archived = s->is_replaced_archived },
+                       EXIT_CODE_IO, s->replace_reason);
+        break;
+    case STANDBY_INCONSISTENT:
+        break;
+    }
+}
+
+/* ---- life cycle ---- */
+
+void standby_init(struct standby *s, const struct role_config *config)
+{
+    s->config = config;
+    s->late_join.config = s->group_check.config = config;
+    s->change = (struct role_change){ .config = config, .on_failure = on_role_change_failure };
+    s->needs_rescan = true;
+    s->opened_ms = s->progress_ms = s->responded_ms = io_now_ms(config->io);
+    role_job_init(&s->job, config, s);
+    probe_init(&s->probe, config->io, config->node, config->members, config->member_count);
+    log_receiver_init(&s->log_receiver,
+                      &(struct log_receiver_options){ .io = config->io,
+                                                      .node = config->node,
+                                                      .urls = config->members,
+                                                      .url_count = config->member_count,
+                                                      .probe = &s->probe,
+                                                      .keys = config->keys });
+    if (node_min_point_is_invalidated(config->node))
+        standby_on_hash_mismatch(s);
+}
+
+void standby_stop(struct standby *s)
+{
+    role_change_stop(&s->change);
+    log_receiver_stop(&s->log_receiver);
+    probe_stop(&s->probe);
+    repository_job_stop(&s->job);
+}
+
+bool standby_is_idle(const struct standby *s)
+{
+    return !is_busy(s) && !s->log_receiver.is_running && !s->group_check.is_sending;
+}
+
+void standby_done(struct standby *s)
+{
+    pending_segment_drop(&s->pending_segment);
+    backfill_end(&s->backfill);
+    repository_job_close(&s->job);
+}
+
+/* ---- operator requests ---- */
+
+void standby_check_promotion(struct standby *s, const char *instead_of)
+{
+    s->dry_run.is_requested = true;
+    group_check_begin(&s->group_check);
+    snprintf(s->dry_run.instead_of, sizeof s->dry_run.instead_of, "%s", instead_of);
+}
+
+/* No user has a name that does not fit, so such a caller counts as anonymous. */
+static void caller_keep(struct standby *s, const struct node_caller *caller)
+{
+    size_t size = caller->user.size <= sizeof s->promotion.caller_name ? caller->user.size : 0;
+    if (size > 0)
+        memcpy(s->promotion.caller_name, caller->user.data, size);
+    s->promotion.caller = *caller;
+    s->promotion.caller.user = slice_of(s->promotion.caller_name, size);
+}
+
+void standby_promote(struct standby *s, const struct standby_promotion *request)
+{
+    if (s->promotion.state == PROMOTION_BY_PEER) { /* the other standby's promotion wins */
+        s->promotion.archive_timeout_ms =
+            request->without_archive ? 0 : s->promotion.archive_timeout_ms;
+        return;
+    }
+    if (!standby_is_promoting(s)) {
+        s->empty_polls = s->promotion_empty_polls = 0; /* confirm the end of the archive again */
+        s->backfill_ms = 0;
+        s->cannot_record = false;
+        s->needs_rescan = true;
+        s->promotion.applied_index = node_machine_state(s->config->node)->applied.index;
+    }
+    s->promotion.state = PROMOTION_REQUESTED;
+    caller_keep(s, &request->caller);
+    probe_refresh(&s->probe);
+    error_clear(&s->promotion.refusal);
+    snprintf(s->promotion.instead_of, sizeof s->promotion.instead_of, "%s", request->instead_of);
+    s->promotion.archive_timeout_ms = request->without_archive ? 0 : UINT64_MAX;
+    s->next_role.kind = EVENT_PROMOTED;
+    s->next_role.promotion.bumps = !request->keeps_revisions;
+    /* Only an operator who accepts data loss waives the fence of a pending switchover. */
+    if (request->fence.index > s->promotion.fence.index ||
+        (request->fence.index == 0 && request->without_archive))
+        s->promotion.fence = request->fence;
+}

@@ -1,0 +1,257 @@
+/* A promoted standby appends a timeline record before its cluster exists. Standbys in different
+ * regions share nothing but the repository, so this decides between them, and between a switchover
+ * and its abort, before any of them accepts a write. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "backup/format/heartbeat.h"
+#include "base/log.h"
+#include "server/node/min_point.h"
+#include "server/standby/internal.h"
+#include "state/members/epoch.h"
+
+void succeed_view_update(struct standby *s, const char *instead_of)
+{
+    const struct node *node = s->config->node;
+    /* Any record that is newer than the fence lifts it, even if the switchover has named a later
+     * position. */
+    uint64_t fence_index = s->promotion.fence.index;
+    uint64_t raised_index = node_succession(node)->fence.index;
+    if (raised_index != 0 && raised_index < fence_index)
+        fence_index = raised_index;
+    s->view = (struct promotion_view){ .is_active = s->promotion.state == PROMOTION_REQUESTED,
+                                       .standby_id = node_status(node).member_id,
+                                       .epoch = node_lineage(node)->epoch,
+                                       .requested_index = s->promotion.applied_index,
+                                       .fence_index = fence_index,
+                                       .without_archive = s->promotion.archive_timeout_ms == 0 };
+    snprintf(s->view.instead_of, sizeof s->view.instead_of, "%s", instead_of);
+}
+
+/* Only the operator can know that another standby will never come up. This standby's own record is
+ * that of an attempt that a restart has ended. */
+static bool is_overridden(const struct promotion_view *v, const struct timeline_record *record)
+{
+    return v->is_active &&
+           (record->writer_id == v->standby_id ||
+            (v->instead_of[0] != '\0' && strcmp(record->writer, v->instead_of) == 0));
+}
+
+/* A promotion that replaces one whose cluster never archived anything continues that one's parent,
+ * which may have later entries. */
+enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
+                                    struct archive_cursor *ret_cursor)
+{
+    struct repository *r = s->job.repository;
+    struct error *error = &s->job.error;
+    struct timeline_record target;
+    struct timeline_end end;
+    if (!timelines_current(r, s->cluster_id, &target, error) ||
+        !timeline_keys_check(&target, error))
+        return ARCHIVE_CURSOR_FAILED;
+    if (target.epoch != s->own.epoch && is_overridden(&s->view, &target) &&
+        (!timelines_end_find(r, &target, &end, error) ||
+         (end.is_empty && timelines_parent(r, &target, error) == FETCH_FAILED)))
+        return ARCHIVE_CURSOR_FAILED;
+    return archive_cursor_find_to(r, &target, s->own, at, ret_cursor, error);
+}
+
+bool succeed_check(const struct promotion_view *v, const struct timeline_record *current,
+                   struct error *why)
+{
+    const struct timeline_summary summary = timeline_summarize(current);
+    if (current->epoch != v->epoch)
+        return is_overridden(v, current) ||
+               error_set(why,
+                         "%s came first. This standby will follow or join that cluster "
+                         "automatically. Only if that one is also lost, run: standby promote "
+                         "--instead-of=%s",
+                         summary.text, current->writer);
+    if (v->fence_index > 0 && current->applied_index >= v->fence_index)
+        return error_set(why, "the switchover was aborted: the old cluster has stored %s",
+                         summary.text);
+    /* The operator meant to supersede the cluster that the standby was following at the time. */
+    bool is_unexpected = !current->continues && current->parent.text[0] != '\0' &&
+                         current->parent_index >= v->requested_index;
+    return !is_unexpected || v->instead_of[0] != '\0' ||
+           error_set(why,
+                     "%s came first, and is now the primary cluster. This standby follows it. "
+                     "Promote this standby again only if that cluster is also lost",
+                     summary.text);
+}
+
+static bool head_read(struct standby *s, struct timeline_head *ret_head)
+{
+    if (!timelines_head(s->job.repository, s->cluster_id, ret_head, &s->job.error) ||
+        !timeline_keys_check(&ret_head->current, &s->job.error))
+        return false;
+    if (error_is_set(&ret_head->unreadable))
+        return error_set(&s->job.error, "%s", ret_head->unreadable.message);
+    return ret_head->current.history == s->own.history ||
+           error_set(&s->job.error,
+                     "the current timeline does not belong to this standby's history");
+}
+
+/* A record fences the cluster only in its first repository. The standby learns the number of the
+ * newest record there from the log. Returns false if it cannot tell; otherwise sets `unfit` if this
+ * is another repository. */
+static bool repository_check(struct standby *s, const struct timeline_record *current,
+                             struct error *unfit)
+{
+    static const char remedy[] =
+        "Check the standby's --backup-repository. If there is no better one, make sure that the "
+        "old "
+        "members never start again, and run: standby promote --without-archive";
+    struct heartbeat heartbeat;
+    if (!heartbeat_find(s->job.repository, &current->id, &heartbeat, &s->job.error))
+        return false;
+    if (heartbeat.is_secondary)
+        error_set(unfit,
+                  "this standby's repository is not the cluster's first --backup-repository, so it "
+                  "cannot fence the cluster. %s",
+                  remedy);
+    else if (current->number < s->own.timeline)
+        error_set(unfit,
+                  "the cluster has reached timeline %" PRIu32
+                  ", but this standby's repository ends at %" PRIu32
+                  ", so the cluster has moved to another one, or it was rolled back. %s",
+                  s->own.timeline, current->number, remedy);
+    return true;
+}
+
+/* ---- the record ---- */
+
+/* An earlier attempt whose response was lost counts only if no entry has been applied since. */
+static bool is_stored(const struct standby *s, const struct timeline_record *current)
+{
+    return current->epoch == s->successor.record.epoch &&
+           current->writer_id == s->view.standby_id &&
+           current->parent_index == s->successor.record.parent_index;
+}
+
+/* Within a group, the highest epoch wins (initial_member.c), so this one is chosen to be above that
+ * of the current record, and of any promotion without one. */
+static bool record_run(struct repository_job *job)
+{
+    struct standby *s = job->options.owner;
+    struct timeline_record *record = &s->successor.record;
+    struct timeline_head head;
+    if (!head_read(s, &head))
+        return false;
+    if (!is_stored(s, &head.current)) {
+        if (!succeed_check(&s->view, &head.current, &s->verdict))
+            return true;
+        if (!repository_check(s, &head.current, &s->verdict))
+            return false;
+        if (error_is_set(&s->verdict)) /* after a failure, the promotion may do without a record */
+            return !s->view.without_archive || error_set(&job->error, "%s", s->verdict.message);
+        uint64_t epoch = head.current.epoch > s->view.epoch ? head.current.epoch : s->view.epoch;
+        record->epoch = epoch_of(epoch_far_after(epoch_first_term(epoch), s->successor.random));
+        s->record_epoch = record->epoch;
+        if (!successor_complete(&s->successor, job->repository, &head, &job->error) ||
+            !timelines_append(job->repository, record, &job->error) || !head_read(s, &head))
+            return false;
+    } else {
+        s->successor.wait_ms = head.current.lease_ms;
+    }
+    s->is_recorded = is_stored(s, &head.current);
+    return true;
+}
+
+/* If another writer took the number, the next attempt judges that record. A switchover has fenced
+ * the old cluster, so it need not wait for a lease. */
+static void record_done(struct repository_job *job, bool ok)
+{
+    struct standby *s = job->options.owner;
+    if (!standby_is_promoting(s) || s->next_role.promotion.first_term != 0)
+        return; /* the promotion has ended, or continued without this job */
+    s->cannot_record = !ok;
+    if (!ok) {
+        s->empty_polls = 0; /* the old cluster may archive more before the next attempt */
+        standby_fail(s, job->error.message);
+    } else if (error_is_set(&s->verdict)) {
+        standby_refuse(s, s->verdict.message);
+    } else if (s->is_recorded) {
+        s->next_role.promotion.first_term = epoch_first_term(s->successor.record.epoch);
+        if (s->view.fence_index == 0 && s->successor.wait_ms > 0) {
+            LOG_INFOF("waiting for the lease of the old cluster to expire",
+                      log_number("ms", s->successor.wait_ms));
+            s->promotion.lease_end_ms = io_now_ms(s->config->io) + s->successor.wait_ms;
+        }
+    }
+}
+
+static void job_prepare(struct standby *s, const char *instead_of)
+{
+    s->cluster_id = node_status(s->config->node).cluster_id;
+    s->own = node_lineage_required(s->config->node).id;
+    succeed_view_update(s, instead_of);
+}
+
+void succeed_begin(struct standby *s)
+{
+    const struct role_config *config = s->config;
+    struct timeline_record *record = &s->successor.record;
+    uint64_t attempted = record->epoch;
+    job_prepare(s, s->promotion.instead_of);
+    successor_prepare(
+        &s->successor, config->io, config->node, membership_by_name(config->group, config->name),
+        timeline_id_text(&s->cursor.timeline).text, node_machine_state(config->node)->applied);
+    s->successor.known = s->own.timeline;
+    record->epoch = attempted;
+    record->reason = EPOCH_PROMOTION;
+    record->first_revision += s->next_role.promotion.bumps ? (int64_t)SUCCESSION_REVISION_BUMP : 0;
+    s->is_recorded = false;
+    error_clear(&s->verdict);
+    repository_job_begin(&s->job, record_run, record_done);
+}
+
+/* ---- the dry run ---- */
+
+/* `cursor` may be out of date while the standby follows a member, so the timeline is looked up. */
+static bool dry_run(struct repository_job *job)
+{
+    struct standby *s = job->options.owner;
+    struct archive_cursor cursor;
+    struct timeline_head head;
+    struct heartbeat heartbeat;
+    if (!head_read(s, &head) || !succeed_check(&s->view, &head.current, &job->error) ||
+        !heartbeat_find(job->repository, &head.current.id, &heartbeat, &job->error))
+        return false;
+    s->dry_run.found = head.current.epoch == s->view.epoch ? heartbeat : (struct heartbeat){ 0 };
+    struct error unfit = { "" };
+    if (!repository_check(s, &head.current, &unfit))
+        return false;
+    if (error_is_set(&unfit))
+        return error_set(&job->error, "%s", unfit.message);
+    if (head.current.epoch == s->view.epoch && heartbeat.number == 0)
+        return error_set(&job->error,
+                         "the cluster has written no heartbeat to this standby's repository, which "
+                         "must be the cluster's first --backup-repository");
+    enum cursor_err err = succeed_cursor_find(s, s->dry_run.applied, &cursor);
+    if (err == ARCHIVE_CURSOR_DIVERGED)
+        return error_set(&job->error, "its log has diverged from the current timeline");
+    if (err == ARCHIVE_CURSOR_OK && cursor.base_index > 0)
+        return error_set(&job->error, LOG_ENDS_EARLY_TEXT);
+    return err == ARCHIVE_CURSOR_OK &&
+           archive_cursor_check_end(&cursor, UINT64_MAX, &job->error) == ARCHIVE_CURSOR_END_REACHED;
+}
+
+static void dry_run_done(struct repository_job *job, bool ok)
+{
+    struct standby *s = job->options.owner;
+    s->dry_run.is_running = false;
+    s->dry_run.heartbeat = s->dry_run.found;
+    error_set(&s->dry_run.check_error, "%s", ok ? "" : job->error.message);
+}
+
+void succeed_dry_run_begin(struct standby *s)
+{
+    s->dry_run.is_requested = false;
+    s->dry_run.is_running = true;
+    s->dry_run.applied = node_machine_state(s->config->node)->applied;
+    job_prepare(s, s->dry_run.instead_of);
+    s->view.is_active = true;
+    s->view.requested_index = s->dry_run.applied.index;
+    repository_job_begin(&s->job, dry_run, dry_run_done);
+}
