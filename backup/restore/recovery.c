@@ -1,3 +1,38 @@
+/* Restore: how an archive becomes a running cluster again.
+ *
+ * Each member is restored separately and offline, by loading a base backup and replaying the log up
+ * to the recovery target. Apply is deterministic (I5), so all of them arrive at the same state. The
+ * caller is `holdfastctl restore` (tools/ctl/backup/restore.c), or a blank member with
+ * --if-empty=restore (server/daemon/auto_restore.h). recovery_run performs steps 2 to 5.
+ *
+ *   1. The caller finds the timeline that contains the target (recovery_target.c), and a base
+ *      backup at or before the target (plan_make in redo.c).
+ *   2. That base backup is loaded into a new store in the directory member.next (replay.c). If it
+ *      is damaged, an older one and the log in between take its place (fallback.c).
+ *   3. The log is applied up to the target, and the state is compared with the hashes that the
+ *      cluster archived (redo.c). A gap is an error: a restore does not settle for an earlier
+ *      point.
+ *   4. The state becomes that of a new cluster (replay_create_cluster), with the members from the
+ *      flags or, in an automatic restore, from the archive. By default the revision jumps by 10^9
+ *      and the history is marked as compacted, since clients may have seen revisions that are now
+ *      lost.
+ *   5. The directory gets an empty journal and a node record, and is renamed to `member`
+ *      (directory.c). An automatic restore installs it later, once it knows that no member has
+ *      data.
+ *   6. The members start, check that they have the same state, and elect a leader
+ *      (server/cluster/forming.c).
+ *   7. If the new cluster archives to the repository, its leader waits until the old cluster's
+ *      heartbeats have stopped, and appends a timeline record (server/archiver/chain.c). Only then
+ *      does it serve clients.
+ *
+ * The point of no return is that record. It makes the new timeline the current one, so standbys
+ * follow it, and the old cluster is fenced if it comes back. Until then the archive has only been
+ * read, and deleting the new directories undoes the restore. Even afterwards, the old timeline can
+ * be restored until it is pruned.
+ *
+ * A crash before the rename leaves only member.next. The next restore or start deletes it, so the
+ * node is still blank, and the restore has to be run again. After the rename, the directory is
+ * complete, and a restart continues with step 6. */
 #include "backup/restore/recovery.h"
 
 #include "backup/restore/fallback.h"

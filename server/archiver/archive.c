@@ -1,3 +1,35 @@
+/* Archiving: how the leader keeps a restorable copy of the cluster in a repository.
+ *
+ * As in PostgreSQL, an archive consists of base backups and the log that follows them. Both belong
+ * to a timeline, which is one branch of the cluster's history; a restore or a promotion starts
+ * another. Clients never wait for an upload, so the archive lags by about a second. Each step below
+ * is a state machine that archive_turn_end advances, and steps 3 to 5 overlap.
+ *
+ *   1. The leader reads the newest timeline record, and appends one if its cluster has none yet
+ *      (chain.c). It repeats that check every few seconds, and writes heartbeats to show that it is
+ *      alive. If another cluster has superseded this one, it raises the fence, which stops writes.
+ *   2. In each new term, it finds the end of the archived log, and checks that its own log contains
+ *      it (scan.c, ship.c).
+ *   3. It uploads committed entries in segments of one second or 1 MiB (ship.c).
+ *   4. It records its progress in a replication slot, through Raft (slot_turn,
+ *      state/machine/slot.h). Every member retains the log after the slot, so any of them can
+ *      continue as the next leader.
+ *   5. It uploads a base backup at the start of a timeline, and then periodically (upload.c).
+ *   6. At shutdown, each member waits, up to a time limit, until the archive has everything that it
+ *      has applied (drain.c).
+ *
+ * Each upload is its own point of no return. A segment is named after its first index, and stored
+ * only if that name is free, so a deposed leader cannot overwrite its successor's. A base backup
+ * counts once its manifest, which is written last, exists.
+ *
+ * A crash between steps 3 and 4 leaves a segment that the slot does not cover. The next leader
+ * finds the name taken, compares the segment with its log, and continues after it. A crash during
+ * step 5 leaves files without a manifest, which no restore uses.
+ *
+ * If the repository fails, uploads are retried, and leadership moves to a member that can reach it,
+ * if there is one (handover.c). The retained log is bounded, though. Once unarchived entries have
+ * been trimmed, archiving resumes with a new base backup, and no point in the gap can be
+ * restored. */
 #include "server/archiver/archive.h"
 
 #include <stdlib.h>

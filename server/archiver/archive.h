@@ -1,9 +1,5 @@
 /* archive.h: continuously archives the cluster's log to a repository, with about a second of lag.
- *
- * The leader ships committed entries in segments of one second or 1 MiB (ship.c), and periodically
- * uploads a base backup (upload.c). A replication slot (state/machine/slot.h) records how much
- * of the log the repository has, and members retain the rest. The leader also appends
- * timeline records and fences a superseded cluster (chain.h). Clients never wait for an upload.
+ * archive.c has the steps.
  *
  * Owner:    the daemon.
  * Lifetime: archive_open; archive_stop before the node closes; archive_free afterwards.

@@ -1,5 +1,4 @@
-/* forming.h: bootstraps a cluster from blank data directories (I7a), by executing the decisions of
- * state/members/bootstrap.h. */
+/* forming.h: bootstraps a cluster from blank data directories (I7a). forming.c has the steps. */
 #ifndef SERVER_CLUSTER_FORMING_H
 #define SERVER_CLUSTER_FORMING_H
 

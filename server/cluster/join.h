@@ -1,4 +1,5 @@
-/* join.h: records the incarnation of a newly added member (I7a). */
+/* join.h: records the incarnation of a newly added member (I7a), which is one step of a join
+ * (server/daemon/join.c). */
 #ifndef SERVER_CLUSTER_JOIN_H
 #define SERVER_CLUSTER_JOIN_H
 

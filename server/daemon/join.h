@@ -1,4 +1,5 @@
-/* join.h: obtains a member ID from a running cluster, on behalf of a blank node.
+/* join.h: obtains a member ID from a running cluster, on behalf of a blank node. join.c has the
+ * steps.
  *
  * With --initial-cluster-state=existing, the operator has already added the member, which asks the
  * others in --initial-cluster. With --join or --if-empty=join, it asks to be added. With --spare,
@@ -8,9 +9,6 @@
  *
  * A request to be added names the member that it is meant for, and any other node refuses it. Only
  * the URLs of --join and --spare may lead to any node.
- *
- * The node runs meanwhile under a provisional identity, so that it answers health probes and the
- * members that dial it. Once the ID is known, it restarts with that ID (EVENT_ASSIGNED).
  *
  * A member that has moved asks in the same way to be recorded at its new URL
  * (server/cluster/move.h).

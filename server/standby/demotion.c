@@ -1,3 +1,30 @@
+/* Demotion: how a member of a superseded cluster becomes a standby of its successor.
+ *
+ * After a failover (promotion.c), the old members may hold acknowledged writes that the new cluster
+ * never received. Following the new cluster discards those, so each member first saves them in the
+ * repository, where `holdfastctl standby lost` finds them. Only members with --standby-of are
+ * demoted. Each acts alone, since its cluster may never have a quorum again.
+ *
+ *   1. WATCHING. The member reads the newest timeline record while its cluster is fenced, while it
+ *      has no leader, and for a while after startup. It goes on once that record is a successor's,
+ *      and the successor has written a heartbeat (check_run).
+ *   2. UPLOADING. While still a member, it uploads from its store what the archive lacks
+ *      (final_upload.c). If the operator lifts the fence meanwhile, it returns to step 1.
+ *   3. HALTED. It records that it must reach the successor's timeline before it serves as a standby
+ *      (server/node/min_point.c), and halts, which makes its log final. It uploads the rest,
+ *      keeping entries that may be uncommitted apart from the log, and saves its new role in the
+ *      node record (EVENT_SUPERSEDED).
+ *   4. RECORDING. It writes a demotion record, which says where its log ended
+ *      (backup/format/demotion_record.h), and restarts.
+ *   5. As a standby, it follows the new timeline from its last flush (read.c). If its store has
+ *      entries that the successor lacks, it builds a new copy from the archive, and sets the old
+ *      one aside.
+ *
+ * The point of no return is the saved role in step 3. A member that crashes earlier rejoins its old
+ * cluster, may accept more entries, and begins again at step 1. That is why the demotion record,
+ * which promises that the log is final, comes last. A crash between the two leaves a standby whose
+ * writes are all in the repository, but which never writes its record. `standby lost` needs the
+ * records of a quorum to prove that its list is complete. */
 #include "server/standby/demotion.h"
 
 #include "backup/format/heartbeat.h"

@@ -1,9 +1,5 @@
 /* demotion.h: turns a member of a superseded cluster into a standby of its successor.
- *
- * With --standby-of, each member checks the archive while writes are refused (MACHINE_ALARM_MOVED),
- * while it has no leader, and for a while after startup. If its cluster is superseded, it stores
- * whatever the archive lacks (final_upload.h), changes its role, and only then writes its demotion
- * record: a member that crashes earlier rejoins its cluster, and may accept more entries.
+ * demotion.c has the steps.
  *
  * Owner:    the role manager (embedded).
  * Lifetime: demotion_init; demotion_stop before the node closes; demotion_done once it is idle.

@@ -1,8 +1,5 @@
 /* promotion.h: a promoted standby sends PROMOTE requests to its group, to form a cluster.
- *
- * Each standby reads the rest of the archive, restarts, and joins the election
- * (server/cluster/force.c). Requests are repeated until the cluster has formed, since a standby
- * may be down. If the others have formed a cluster without this standby, their responses say so.
+ * promotion.c has the steps.
  *
  * The standby that the operator promoted defines the new cluster's history, by its promotion point.
  * The repository may show each standby something different. Therefore:
