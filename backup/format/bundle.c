@@ -17,18 +17,37 @@ bool bundle_fits(const struct bundle *bundle, const struct segment *segment)
             bundle->all.entry_bytes + segment->entry_bytes <= BUNDLE_ENTRY_BYTES_MAX);
 }
 
-bool bundle_add(struct bundle *bundle, const struct segment *segment, struct slice object)
+static bool part_add(struct bundle *bundle, uint64_t first_index, struct slice object)
 {
     char name[TAR_NAME_BYTES_MAX];
-    snprintf(name, sizeof name, "%020" PRIu64 ".seg", segment->first_index);
+    snprintf(name, sizeof name, "%020" PRIu64 ".seg", first_index);
     if (bundle->file.data == NULL)
         bundle->file = buffer_growable(BUFFER_UNCAPPED); /* bundle_fits bounds it */
-    if (!tar_add(&bundle->file, name, object))
-        return false;
+    return tar_add(&bundle->file, name, object);
+}
+
+static void header_add(struct bundle *bundle, const struct segment *segment)
+{
     if (bundle->count++ == 0)
         bundle->all = *segment;
     else
         segment_join(&bundle->all, segment);
+}
+
+bool bundle_add(struct bundle *bundle, const struct segment *segment, struct slice object)
+{
+    header_add(bundle, segment);
+    return part_add(bundle, segment->first_index, object);
+}
+
+bool bundle_add_all(struct bundle *bundle, const struct segment *all, struct slice file)
+{
+    uint64_t first_index;
+    struct slice part;
+    header_add(bundle, all);
+    while (bundle_next(&file, &first_index, &part))
+        if (!part_add(bundle, first_index, part))
+            return false;
     return true;
 }
 
@@ -45,13 +64,38 @@ void bundle_done(struct bundle *bundle)
 
 /* ---- reading ---- */
 
-bool bundle_has(struct slice file, struct slice object)
+bool bundle_next(struct slice *rest, uint64_t *ret_first_index, struct slice *ret_part)
 {
-    struct slice part;
-    while (tar_next(&file, &part) == TAR_FILE)
-        if (slice_equal(part, object))
-            return true;
-    return false;
+    char name[TAR_NAME_BYTES_MAX] = "";
+    const uint8_t *header = rest->data;
+    if (tar_next(rest, ret_part) != TAR_FILE)
+        return false;
+    memcpy(name, header, sizeof name - 1);
+    *ret_first_index = strtoull(name, NULL, 10);
+    return true;
+}
+
+struct slice bundle_seek(struct slice file, uint64_t index)
+{
+    struct slice found = file, part;
+    uint64_t first_index;
+    for (struct slice at = file; bundle_next(&file, &first_index, &part) && first_index <= index;
+         at = file)
+        found = at;
+    return found;
+}
+
+bool bundle_has_all(struct slice file, struct slice inner)
+{
+    struct slice wanted, part;
+    enum tar_found found;
+    while ((found = tar_next(&inner, &wanted)) == TAR_FILE) {
+        do {
+            if (tar_next(&file, &part) != TAR_FILE)
+                return false;
+        } while (!slice_equal(part, wanted));
+    }
+    return found == TAR_END;
 }
 
 typedef enum container_err part_read_fn(const struct backup_keys *keys, struct slice part,

@@ -1,5 +1,5 @@
-/* bundle.h: a segment bundle, which packs about an hour of segments into one file. Object stores
- * have a high cost per request, and a million segments would take too long to list.
+/* bundle.h: a segment bundle, which packs consecutive segments into one file, because object
+ * stores have a high cost per request.
  *
  * A bundle is a tar archive of the unmodified segments, so each remains encrypted and signed, and
  * `tar -x` extracts them. Readers treat it as one large segment.
@@ -21,7 +21,7 @@ enum {
 
 struct bundle {
     struct segment all; /* the combined header */
-    size_t count;
+    size_t count;       /* of files added */
     struct buffer file;
 };
 
@@ -29,12 +29,21 @@ struct bundle {
 bool bundle_fits(const struct bundle *bundle, const struct segment *segment);
 /* `object` is the segment as stored. Returns false if out of memory. */
 bool bundle_add(struct bundle *bundle, const struct segment *segment, struct slice object) MUST_USE;
+/* Likewise, for all segments of another bundle. */
+bool bundle_add_all(struct bundle *bundle, const struct segment *all, struct slice file) MUST_USE;
 /* Call after adding the last segment. */
 bool bundle_end(struct bundle *bundle) MUST_USE;
 void bundle_done(struct bundle *bundle); /* accepts a zeroed bundle */
 
-/* Whether the bundle contains this object, byte for byte. */
-bool bundle_has(struct slice file, struct slice object);
+/* Takes the next segment, and the index in its name, which is not authenticated. Returns false at
+ * the end, or at damage. */
+bool bundle_next(struct slice *rest, uint64_t *ret_first_index, struct slice *ret_part);
+
+/* Returns the rest of a bundle, from the segment that should hold an entry. */
+struct slice bundle_seek(struct slice file, uint64_t index);
+
+/* Whether the bundle contains every segment of another one, byte for byte. */
+bool bundle_has_all(struct slice file, struct slice inner);
 
 /* Reads only the segment headers, which needs no decryption key. */
 enum container_err bundle_peek(const struct backup_keys *keys, struct slice file,

@@ -7,75 +7,18 @@
 #include "backup/format/catalog_internal.h"
 #include "backup/format/timelines.h"
 #include "base/buffer.h"
+#include "base/number.h"
 
 enum {
-    CATALOG_TIMELINES_MAX = 1024,
+    RECENT_TIMELINES = 8,
     CLUSTERS_SHOWN = 8,
-    MANIFESTS_MAX = 1 << 16,
+    MANIFESTS_MAX = 1 << 18,
 };
 
 /* ---- timelines ---- */
 
-struct timeline_list {
-    struct timeline_id items[CATALOG_TIMELINES_MAX]; /* by cluster and name, ascending */
-    size_t count;
-};
-
-/* Takes one name and stops. The next listing starts after this timeline. */
-static bool on_any_name(void *owner, const struct repository_entry *entry)
-{
-    struct timeline_list *list = owner;
-    if (!path_parse_timeline(entry->name, &list->items[list->count]))
-        return true;
-    list->count++;
-    return false;
-}
-
-/* Drops the directories from position `from` on that have no valid timeline record. */
-static bool timelines_authenticate(const struct catalog *c, struct timeline_list *list, size_t from)
-{
-    size_t kept = from;
-    for (size_t i = from; i < list->count; i++) {
-        struct timeline_record timeline;
-        enum fetch_err err = fetch_timeline(c->repository, &list->items[i], &timeline, c->error);
-        if (err == FETCH_FAILED)
-            return false;
-        if (err == FETCH_OK)
-            list->items[kept++] = list->items[i];
-    }
-    list->count = kept;
-    return true;
-}
-
-/* A timeline whose record is damaged can still be restored, so directories are listed by name. Once
- * they no longer fit, only those with a valid record are kept. */
-static bool timelines_list(const struct catalog *c, struct timeline_list *list)
-{
-    char after[REPOSITORY_NAME_BYTES_MAX] = "";
-    size_t valid = 0;
-    for (;;) {
-        size_t before = list->count;
-        if (repository_list(c->repository, "", after, on_any_name, list) != REPOSITORY_OK)
-            return repository_failed(c);
-        if (list->count == before)
-            return true;
-        /* '0' follows '/', so this sorts after every name in the timeline. */
-        snprintf(after, sizeof after, "%s0", timeline_id_text(&list->items[before]).text);
-        if (list->count < CATALOG_TIMELINES_MAX)
-            continue;
-        if (!timelines_authenticate(c, list, valid))
-            return false;
-        valid = list->count;
-        if (valid == CATALOG_TIMELINES_MAX)
-            return error_set(c->error,
-                             "the repository has %d timelines or more: remove the directories of "
-                             "old ones, such as %s",
-                             CATALOG_TIMELINES_MAX, timeline_id_text(&list->items[0]).text);
-    }
-}
-
 /* Keeps only the timelines of the requested cluster. */
-static bool cluster_choose(struct catalog *c, struct timeline_list *list, const char *cluster)
+static bool cluster_choose(struct catalog *c, struct timeline_dirs *list, const char *cluster)
 {
     char names[CLUSTERS_SHOWN * 18 + 8];
     struct buffer shown = buffer_text(names, sizeof names);
@@ -106,60 +49,76 @@ static bool cluster_choose(struct catalog *c, struct timeline_list *list, const 
 
 /* ---- base backups ---- */
 
-struct indexes {
-    uint64_t *items;
-    size_t count;
-    bool is_out_of_memory;
-};
-
-static bool on_base_name(void *owner, const struct repository_entry *entry)
+static bool is_within(const struct base *base, const struct catalog_horizon *horizon)
 {
-    struct indexes *found = owner;
-    uint64_t index;
-    if (!path_parse_base(entry->name, &index))
-        return true;
-    if (found->count == MANIFESTS_MAX)
-        return false;
-    void *items = found->items;
-    found->is_out_of_memory = !array_reserve_one(&items, found->count, sizeof *found->items);
-    found->items = items;
-    if (!found->is_out_of_memory)
-        found->items[found->count++] = index;
-    return !found->is_out_of_memory;
+    return base->pos.index > horizon->index || base->revision > horizon->revision ||
+           base->wall_ms > horizon->wall_ms;
 }
 
-/* A damaged manifest invalidates only its own base backup. */
-static bool bases_read(struct catalog *c, const struct indexes *found)
+static void bases_reverse(struct catalog *c)
 {
-    for (size_t i = 0; i < found->count; i++) {
-        void *items = c->bases;
-        if (!array_reserve_one(&items, c->base_count, sizeof *c->bases))
-            return error_set(c->error, "out of memory");
-        c->bases = items;
-        enum fetch_err err = fetch_base(c->repository, &c->timeline.id, found->items[i],
-                                        &c->bases[c->base_count], c->error);
-        if (err == FETCH_FAILED)
-            return false;
-        c->base_count += err == FETCH_OK;
-        if (err != FETCH_OK)
-            c->damaged = *c->error;
+    for (size_t i = 0; i < c->base_count / 2; i++) {
+        const struct base base = c->bases[i];
+        c->bases[i] = c->bases[c->base_count - 1 - i];
+        c->bases[c->base_count - 1 - i] = base;
     }
-    return true;
 }
 
-static bool bases_list(struct catalog *c)
+static enum fetch_err base_add(struct catalog *c, struct base_cursor *cursor)
 {
-    struct indexes found = { 0 };
-    struct object_path dir = path_dir(&c->timeline.id, "base");
-    enum repository_err err = repository_list(c->repository, dir.text, "", on_base_name, &found);
-    bool ok = err == REPOSITORY_OK ? !found.is_out_of_memory || error_set(c->error, "out of memory")
-                                   : repository_failed(c);
-    if (ok && found.count == MANIFESTS_MAX)
-        ok = error_set(c->error, "%s has %d manifests or more: remove foreign and old ones",
-                       dir.text, MANIFESTS_MAX);
-    ok = ok && bases_read(c, &found);
-    free(found.items);
-    return ok;
+    void *items = c->bases;
+    if (c->base_count == MANIFESTS_MAX)
+        return FAIL(c->error, FETCH_FAILED, "%s has %d manifests or more: remove old ones",
+                    path_dir(&c->timeline.id, "base").text, MANIFESTS_MAX);
+    if (!array_reserve_one(&items, c->base_count, sizeof *c->bases))
+        return FAIL(c->error, FETCH_FAILED, "out of memory");
+    c->bases = items;
+    enum fetch_err err = fetch_base_previous(c->repository, &c->timeline.id, cursor,
+                                             &c->bases[c->base_count], c->error);
+    c->base_count += err == FETCH_OK;
+    return err;
+}
+
+/* Reads older base backups, up to the horizon. A damaged manifest invalidates only its own. */
+static bool bases_read(struct catalog *c)
+{
+    struct base_cursor cursor = { .below = c->base_count > 0 ? c->bases[0].pos.index : UINT64_MAX };
+    enum fetch_err err = FETCH_OK;
+    bases_reverse(c);
+    for (size_t i = 0, beyond = 0; beyond <= c->horizon.spare; i++) {
+        if (i == c->base_count && (err = base_add(c, &cursor)) != FETCH_OK)
+            break;
+        beyond = is_within(&c->bases[i], &c->horizon) ? 0 : beyond + 1;
+    }
+    bases_reverse(c);
+    c->is_partial = err != FETCH_ABSENT;
+    if (!error_is_set(&c->damaged))
+        c->damaged = cursor.damaged;
+    return err != FETCH_FAILED;
+}
+
+bool catalog_extend_bases(struct catalog *c, struct catalog_horizon horizon)
+{
+    struct catalog_horizon *own = &c->horizon;
+    own->index = min_u64(own->index, horizon.index);
+    own->revision = own->revision < horizon.revision ? own->revision : horizon.revision;
+    own->wall_ms = min_u64(own->wall_ms, horizon.wall_ms);
+    own->spare = max_u64(own->spare, horizon.spare);
+    return !c->is_partial || bases_read(c);
+}
+
+bool catalog_extend_log(struct catalog *c, size_t base)
+{
+    uint64_t from_index = base > 0 || c->is_partial ? c->bases[base].pos.index + 1 : 0;
+    if (c->window.from_index <= from_index)
+        return true;
+    c->window.from_index = from_index;
+    return catalog_log_list(c);
+}
+
+bool catalog_extend(struct catalog *c, struct catalog_horizon horizon)
+{
+    return catalog_extend_bases(c, horizon) && catalog_extend_log(c, 0);
 }
 
 /* ---- choosing a timeline ---- */
@@ -170,11 +129,11 @@ static bool timeline_read(struct catalog *c, const struct timeline_id *id)
     free(c->bases);
     c->bases = NULL;
     c->base_count = 0;
-    return bases_list(c);
+    return bases_read(c);
 }
 
 /* A number selects the timeline that has it in the chain, not one that lost the race for it. */
-static bool named_read(struct catalog *c, const struct timeline_list *list, const char *timeline)
+static bool named_read(struct catalog *c, const struct timeline_dirs *list, const char *timeline)
 {
     struct timeline_record record;
     char *end;
@@ -192,7 +151,7 @@ static bool named_read(struct catalog *c, const struct timeline_list *list, cons
 
 /* A cluster writes to a timeline only once its record is current. If that record has been lost or
  * damaged, a valid base backup in the only directory with the highest number proves as much. */
-static bool unrecorded_read(struct catalog *c, const struct timeline_list *list)
+static bool unrecorded_read(struct catalog *c, const struct timeline_dirs *list)
 {
     const struct timeline_id *last = &list->items[list->count - 1];
     const struct error why = *c->error;
@@ -213,7 +172,7 @@ static bool unrecorded_read(struct catalog *c, const struct timeline_list *list)
 }
 
 /* A new timeline may not have a base backup yet. */
-static bool current_read(struct catalog *c, const struct timeline_list *list)
+static bool current_read(struct catalog *c, const struct timeline_dirs *list)
 {
     struct timeline_record record;
     if (!timelines_current(c->repository, list->items[0].cluster_id, &record, c->error))
@@ -231,7 +190,7 @@ static bool current_read(struct catalog *c, const struct timeline_list *list)
     return false;
 }
 
-static bool timeline_choose(struct catalog *c, struct timeline_list *list, const char *timeline)
+static bool timeline_choose(struct catalog *c, struct timeline_dirs *list, const char *timeline)
 {
     if (!(timeline[0] != '\0' ? named_read(c, list, timeline) : current_read(c, list)))
         return false;
@@ -255,43 +214,31 @@ static bool timeline_choose(struct catalog *c, struct timeline_list *list, const
 
 /* ---- life cycle ---- */
 
-static bool bases_open(struct catalog *c, struct repository *repository, const char *cluster,
-                       const char *timeline, struct error *error)
-{
-    *c = (struct catalog){ .repository = repository,
-                           .error = error,
-                           .is_chosen = timeline[0] != '\0' };
-    struct timeline_list *list = calloc(1, sizeof *list);
-    if (list == NULL)
-        return error_set(error, "out of memory");
-    bool ok = timelines_list(c, list) && cluster_choose(c, list, cluster) &&
-              timeline_choose(c, list, timeline);
-    free(list);
-    return ok;
-}
-
+/* A timeline whose record is damaged can still be restored, so directories are listed by name. */
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
                   const char *timeline, struct error *error)
 {
-    return bases_open(c, repository, cluster, timeline, error) && catalog_log_list(c);
-}
-
-bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
-                         struct error *error)
-{
-    if (!bases_open(c, repository, cluster, "", error))
-        return false;
-    c->window = catalog_window_from(c->bases[c->base_count - 1].pos.index + 1);
-    return catalog_log_list(c);
+    struct timeline_dirs list;
+    *c = (struct catalog){ .repository = repository,
+                           .error = error,
+                           .window.from_index = UINT64_MAX,
+                           .horizon = CATALOG_NEWEST,
+                           .is_chosen = timeline[0] != '\0' };
+    bool ok = timelines_dirs_list(repository, &list, error) && cluster_choose(c, &list, cluster) &&
+              timeline_choose(c, &list, timeline);
+    free(list.items);
+    return ok && catalog_extend_log(c, 0);
 }
 
 bool catalog_open_timeline(struct catalog *c, struct repository *repository,
                            const struct timeline_id *id, struct catalog_window window,
                            struct error *error)
 {
-    *c = (struct catalog){
-        .repository = repository, .error = error, .window = window, .is_chosen = true
-    };
+    *c = (struct catalog){ .repository = repository,
+                           .error = error,
+                           .window = window,
+                           .horizon = window.from_index == 0 ? CATALOG_ALL : CATALOG_NEWEST,
+                           .is_chosen = true };
     return timeline_read(c, id) && catalog_log_list(c);
 }
 
@@ -302,6 +249,7 @@ bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_f
     char cluster[17];
     struct repository *repository = c->repository;
     struct error *error = c->error;
+    const struct catalog_horizon horizon = c->horizon;
     *ret_found = false;
     if (c->is_chosen)
         return true;
@@ -312,16 +260,18 @@ bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_f
     snprintf(cluster, sizeof cluster, "%016" PRIx64, parent.cluster_id);
     catalog_done(c);
     *ret_index = timeline.parent_index;
-    *c = (struct catalog){ .repository = repository, .error = error };
+    *c = (struct catalog){ .repository = repository, .error = error, .horizon = CATALOG_NEWEST };
     if (!timeline_read(c, &parent))
         return false;
     *ret_found = c->base_count == 0 &&
                  fetch_timeline(repository, &parent, &timeline, error) == FETCH_OK &&
                  timeline.parent.text[0] != '\0';
+    c->horizon = horizon;
     if (*ret_found)
         return true;
     catalog_done(c);
-    *ret_found = catalog_open(c, repository, cluster, parent.name, error);
+    *ret_found =
+        catalog_open(c, repository, cluster, parent.name, error) && catalog_extend(c, horizon);
     c->is_chosen = false;
     return *ret_found;
 }
@@ -352,7 +302,8 @@ bool catalog_open_undone(struct catalog *c, const struct timeline_record *timeli
             strcmp(timeline_id_text(&record.id).text, timeline->parent.text) == 0)
             return true;
         bool ok = catalog_open_timeline(&undone, c->repository, &record.id,
-                                        (struct catalog_window){ 0 }, c->error);
+                                        catalog_window_from(UINT64_MAX), c->error) &&
+                  catalog_extend(&undone, c->horizon);
         *ret_found = ok && undone.base_count > 0;
         catalog_done(*ret_found ? c : &undone);
         if (!ok)
@@ -398,25 +349,38 @@ static void revision_raise(const struct catalog *c, uint64_t *revision)
         *revision = newest;
 }
 
+static bool other_revision_raise(const struct catalog *c, const struct timeline_id *id,
+                                 uint64_t *revision)
+{
+    struct catalog other;
+    if (strcmp(id->name, c->timeline.id.name) == 0)
+        return true;
+    bool ok =
+        catalog_open_timeline(&other, c->repository, id, catalog_window_from(UINT64_MAX), c->error);
+    revision_raise(&other, revision);
+    catalog_done(&other);
+    return ok;
+}
+
+/* Each timeline starts above the revisions of its predecessors (server/archiver/successor.c), so
+ * the current one would do. The last few directories allow for lost records. */
 bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_t step,
                        uint64_t *ret_bump)
 {
-    uint64_t newest = (uint64_t)base->revision;
-    struct timeline_list *list = calloc(1, sizeof *list);
-    if (list == NULL)
-        return error_set(c->error, "out of memory");
-    bool ok = timelines_list(c, list);
+    uint64_t newest = (uint64_t)base->revision, cluster_id = c->timeline.id.cluster_id;
+    struct timeline_dirs list;
+    struct timeline_head head;
+    bool ok = timelines_dirs_list(c->repository, &list, c->error) &&
+              timelines_head(c->repository, cluster_id, &head, c->error) &&
+              (head.current.number == 0 || other_revision_raise(c, &head.current.id, &newest));
     revision_raise(c, &newest);
-    for (size_t i = 0; i < list->count && ok; i++) {
-        struct catalog other = { .repository = c->repository, .error = c->error };
-        if (list->items[i].cluster_id != c->timeline.id.cluster_id ||
-            strcmp(list->items[i].name, c->timeline.id.name) == 0)
+    for (size_t i = list.count, read = 0; ok && i-- > 0 && read < RECENT_TIMELINES;) {
+        if (list.items[i].cluster_id != cluster_id)
             continue;
-        ok = timeline_read(&other, &list->items[i]) && catalog_log_list(&other);
-        revision_raise(&other, &newest);
-        catalog_done(&other);
+        ok = other_revision_raise(c, &list.items[i], &newest);
+        read++;
     }
-    free(list);
+    free(list.items);
     *ret_bump = ((newest - (uint64_t)base->revision + step / 2) / step + 1) * step;
     return ok;
 }

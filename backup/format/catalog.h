@@ -1,6 +1,10 @@
 /* catalog.h: an index of the base backups and log files that a repository holds for a cluster,
  * built without reading their content.
  *
+ * A catalog covers only the end of a timeline, so that its cost does not depend on the timeline's
+ * age (A1). It begins with the newest base backup and the log after it, and catalog_extend adds
+ * older ones. The files that a bundle contains are listed only once that bundle proves damaged.
+ *
  * Owner:    the caller (embedded); catalog_done frees what it holds.
  * Thread:   one at a time; blocking.
  * Bounds:   memory: 32 bytes per log file, and twice that during sorting. Members and standbys set
@@ -18,12 +22,12 @@ struct catalog_segment {
     uint64_t signed_index; /* the last entry according to its header; 0: not read yet */
 };
 
-/* For a reader that needs no entries before from_index. Once files_max files are listed, the
- * catalog drops older ones. It fails if that does not help, or if no signed file supersedes them.
- * If zeroed, covers the whole log, up to REPOSITORY_LIST_OBJECTS_MAX files. */
+/* The part of the log that is listed: from the file that holds from_index to the end. A listing
+ * fails if that takes more than files_max files. If zeroed, covers the whole log, up to
+ * REPOSITORY_LIST_OBJECTS_MAX files. */
 struct catalog_window {
     uint64_t from_index;
-    size_t files_max; /* a power of two, at least 16 */
+    size_t files_max;
 };
 
 static inline struct catalog_window catalog_window_from(uint64_t index)
@@ -31,11 +35,25 @@ static inline struct catalog_window catalog_window_from(uint64_t index)
     return (struct catalog_window){ .from_index = index, .files_max = 1 << 21 };
 }
 
+/* How far back the base backups are read: until `spare` + 1 in a row are at or before all three
+ * coordinates. */
+struct catalog_horizon {
+    uint64_t index;
+    int64_t revision;
+    uint64_t wall_ms;
+    size_t spare;
+};
+
+#define CATALOG_NEWEST ((struct catalog_horizon){ UINT64_MAX, INT64_MAX, UINT64_MAX, 0 })
+#define CATALOG_ALL    ((struct catalog_horizon){ 0, 0, 0, SIZE_MAX })
+
 struct catalog {
     struct repository *repository;
     struct error *error;
     struct timeline_record timeline;
     struct catalog_window window;
+    struct catalog_horizon horizon;
+    bool is_partial;                    /* there may be base backups before bases[0] */
     bool is_chosen;                     /* the caller named the timeline */
     bool is_empty;                      /* the repository has no cluster */
     bool is_ambiguous;                  /* there are several clusters, and the caller named none */
@@ -53,7 +71,6 @@ struct catalog {
     size_t damaged_log_count;
     bool has_too_much_damage; /* more than damaged_log can hold, so every listing fails */
     bool has_too_many_files;  /* likewise for the window */
-    uint64_t dropped_index;   /* the highest entry in the name of a file that the window dropped */
     uint64_t max_index;       /* the highest last.index that any listing has found */
     struct segment last;      /* the last segment; last.index 0: none */
 };
@@ -63,14 +80,19 @@ struct catalog {
  * its nearest ancestor that has one. */
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
                   const char *timeline, struct error *error) MUST_USE;
-/* Likewise for the current timeline, with a window that starts after its newest base backup. */
-bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
-                         struct error *error) MUST_USE;
-/* Opens any timeline, even one without a base backup, where base_count is 0. */
+/* Opens any timeline, even one without a base backup, where base_count is 0. Reads all base backups
+ * if the window covers the whole log, and otherwise the newest. */
 bool catalog_open_timeline(struct catalog *c, struct repository *repository,
                            const struct timeline_id *id, struct catalog_window window,
                            struct error *error) MUST_USE;
 void catalog_done(struct catalog *c);
+
+/* Adds older base backups and their log, also on the timelines that the catalog switches to later.
+ * Invalidates all pointers into the catalog, unless it already had that horizon. */
+bool catalog_extend(struct catalog *c, struct catalog_horizon horizon) MUST_USE;
+/* Its two halves. The second lists the log from bases[base] on, and leaves `bases` in place. */
+bool catalog_extend_bases(struct catalog *c, struct catalog_horizon horizon) MUST_USE;
+bool catalog_extend_log(struct catalog *c, size_t base) MUST_USE;
 
 /* Switches to the parent timeline. *ret_index is the last entry that both share. *ret_found is
  * false if there is no parent, or if the caller chose the timeline by name. */
@@ -90,7 +112,7 @@ bool catalog_open_undone(struct catalog *c, const struct timeline_record *timeli
 /* Whether the base backups and the log files are sorted and free of duplicates. */
 bool catalog_is_ordered(const struct catalog *c);
 
-/* Lists the log files again, since `backup prune` may have bundled some (merge.h). */
+/* Lists the log files again, since the leader may have bundled some (merge.h). */
 bool catalog_log_list(struct catalog *c) MUST_USE;
 
 /* Records that a log file is damaged. From the next listing on, it hides no other file, and it is
@@ -98,6 +120,7 @@ bool catalog_log_list(struct catalog *c) MUST_USE;
  * damage was already known. Beyond 1024 damaged files all listings fail, because a partial result
  * would pass for the end of the log. Does not access the repository. */
 bool catalog_mark_bad(struct catalog *c, struct path_log file);
+bool catalog_is_marked_bad(const struct catalog *c, struct path_log file);
 
 /* Finds the last file that starts at or before an entry, skipping damaged files that others
  * replace. Returns FETCH_ABSENT if there is none. Needs the keys that decrypt the log. */
@@ -117,7 +140,7 @@ struct catalog_end catalog_end(const struct catalog *c);
 size_t catalog_find(const struct catalog *c, uint64_t index);
 
 /* Computes the revision bump for a restore from `base`: a multiple of `step` that ends at least
- * half a step above every revision in any timeline of the cluster. Rounding to whole steps gives
+ * half a step above every revision in the cluster's recent timelines. Rounding to whole steps gives
  * each new member the same result, even if the old cluster is still writing. */
 bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_t step,
                        uint64_t *ret_bump) MUST_USE;

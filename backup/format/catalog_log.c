@@ -2,6 +2,8 @@
 #include <stdlib.h>
 
 #include "backup/format/catalog_internal.h"
+#include "backup/format/series.h"
+#include "base/number.h"
 
 enum { DAMAGED_LOG_FILES_MAX = 1024 };
 
@@ -25,31 +27,9 @@ static size_t log_files_max(const struct catalog *c)
     return c->window.files_max > 0 ? c->window.files_max : REPOSITORY_LIST_OBJECTS_MAX;
 }
 
-/* Frees space by dropping files that start long before the window. Enough are kept to include a
- * bundle that reaches into the window, with all its segments. Returns false if too little would be
- * freed. */
-static bool old_files_drop(struct catalog *c)
-{
-    size_t kept = log_files_max(c) / 16, before = 0;
-    for (size_t i = 0; i < c->segment_count; i++)
-        before += c->segments[i].file.first_index < c->window.from_index;
-    if (before < 4 * kept)
-        return false;
-    qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
-    for (size_t i = 0; i < before - kept; i++) {
-        const struct path_log file = c->segments[i].file;
-        uint64_t index = file.last_index > file.first_index ? file.last_index : file.first_index;
-        if (index > c->dropped_index)
-            c->dropped_index = index;
-    }
-    c->segment_count -= before - kept;
-    memmove(c->segments, c->segments + before - kept, c->segment_count * sizeof *c->segments);
-    return true;
-}
-
 static bool segment_add(struct catalog *c, struct path_log file, uint64_t bytes)
 {
-    c->has_too_many_files |= c->segment_count == log_files_max(c) && !old_files_drop(c);
+    c->has_too_many_files |= c->segment_count == log_files_max(c);
     if (c->has_too_many_files)
         return false;
     void *items = c->segments;
@@ -60,20 +40,7 @@ static bool segment_add(struct catalog *c, struct path_log file, uint64_t bytes)
     return !c->is_out_of_memory;
 }
 
-static bool on_segment_name(void *owner, const struct repository_entry *entry)
-{
-    struct path_log file = { 0 };
-    return !path_parse_segment(entry->name, &file.first_index) ||
-           segment_add(owner, file, entry->bytes);
-}
-
-static bool on_bundle_name(void *owner, const struct repository_entry *entry)
-{
-    struct path_log file;
-    return !path_parse_bundle(entry->name, &file) || segment_add(owner, file, entry->bytes);
-}
-
-static bool is_marked_bad(const struct catalog *c, struct path_log file)
+bool catalog_is_marked_bad(const struct catalog *c, struct path_log file)
 {
     return c->damaged_log_count > 0 &&
            bsearch(&file, c->damaged_log, c->damaged_log_count, sizeof file, file_compare) != NULL;
@@ -84,7 +51,7 @@ static enum fetch_err header_check(struct catalog *c, struct catalog_segment *se
 {
     struct segment head;
     struct error error;
-    if (is_marked_bad(c, segment->file))
+    if (catalog_is_marked_bad(c, segment->file))
         return FETCH_DAMAGED;
     if (segment->signed_index > 0)
         return FETCH_OK;
@@ -106,17 +73,6 @@ static bool is_in_kept_file(struct catalog *c, size_t kept, uint64_t index)
     return err == FETCH_OK && c->segments[kept].signed_index >= index;
 }
 
-/* old_files_drop goes by names, which anyone can plant. The files that it dropped were unnecessary
- * only if a signed header shows that the log reaches past them by the start of the window. */
-static bool is_drop_justified(struct catalog *c)
-{
-    if (c->dropped_index == 0)
-        return true;
-    qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
-    size_t first = catalog_find(c, c->window.from_index);
-    return first < c->segment_count && is_in_kept_file(c, first + 1, c->dropped_index);
-}
-
 /* Bundles are large, so their names are trusted until any damage is found. From then on, one that
  * hides another file is checked first; otherwise each nested name would cost a pass. */
 static bool is_damaged_file(struct catalog *c, size_t number)
@@ -125,7 +81,7 @@ static bool is_damaged_file(struct catalog *c, size_t number)
     bool hides_next =
         number + 1 < c->segment_count && segment[1].file.first_index <= segment->file.last_index;
     return hides_next && c->damaged_log_count > 0 ? header_check(c, segment) == FETCH_DAMAGED
-                                                  : is_marked_bad(c, segment->file);
+                                                  : catalog_is_marked_bad(c, segment->file);
 }
 
 /* Whether a reader can do without a damaged file, because another file has its first entry. The
@@ -179,21 +135,114 @@ static bool redundant_partition(struct catalog *c)
                      DAMAGED_LOG_FILES_MAX, path_log(&c->timeline.id, c->damaged_log[0]).text);
 }
 
-/* Lists segments before bundles, because a concurrent merge removes the segments last. */
-static bool files_list(struct catalog *c)
+/* ---- listing ---- */
+
+/* Bundles are listed first, newest first, and then the segments that none of them covers. */
+struct listing {
+    struct catalog *catalog;
+    size_t margin;         /* files still to take from before the window */
+    uint64_t floor_index;  /* files that end before this entry may not have been listed */
+    uint64_t covered_from; /* the first entry of the oldest trusted bundle so far */
+    size_t bundle_count;
+    size_t next_bundle; /* the newest one that may cover the next segment */
+    uint64_t ceiling;   /* for the segments */
+};
+
+/* Whether a bundle's name is reason enough not to list the files in its range. */
+static bool is_trusted(const struct catalog *c, struct path_log bundle)
+{
+    for (size_t i = 0; i < c->damaged_log_count; i++)
+        if (c->damaged_log[i].first_index <= bundle.last_index &&
+            c->damaged_log[i].last_index >= bundle.first_index)
+            return false;
+    return true;
+}
+
+/* Call for each file, with the entry down to which the listing is then complete. */
+static bool listing_continues(struct listing *l, uint64_t index)
+{
+    if (index > l->catalog->window.from_index || --l->margin > 0)
+        return true;
+    l->floor_index = index;
+    return false;
+}
+
+static bool on_bundle_name(void *owner, const struct repository_entry *entry)
+{
+    struct listing *l = owner;
+    struct path_log file;
+    if (!path_parse_bundle(entry->name, &file))
+        return true;
+    if (file.first_index < l->covered_from) {
+        if (!segment_add(l->catalog, file, entry->bytes))
+            return false;
+        if (is_trusted(l->catalog, file))
+            l->covered_from = file.first_index;
+    }
+    return listing_continues(l, file.last_index);
+}
+
+/* Returns false if no trusted bundle covers *index. Otherwise lowers that to the first entry of the
+ * consecutive ones that do. */
+static bool bundles_skip(struct listing *l, uint64_t *index)
+{
+    bool is_covered = false;
+    for (; l->next_bundle<l->bundle_count && * index> 0; l->next_bundle++) {
+        const struct path_log bundle = l->catalog->segments[l->next_bundle].file;
+        if (bundle.last_index < *index - is_covered)
+            break;
+        if (bundle.first_index <= *index && is_trusted(l->catalog, bundle)) {
+            *index = bundle.first_index;
+            is_covered = true;
+        }
+    }
+    return is_covered;
+}
+
+static bool on_segment_name(void *owner, const struct repository_entry *entry)
+{
+    struct listing *l = owner;
+    uint64_t index;
+    if (!path_parse_segment(entry->name, &index))
+        return true;
+    if (!bundles_skip(l, &index) &&
+        !segment_add(l->catalog, (struct path_log){ index, 0 }, entry->bytes))
+        return false;
+    l->ceiling = index - 1;
+    return index > 0 && listing_continues(l, index);
+}
+
+/* The log would seem to have a gap after a bundle that ends before the listed segments. */
+static void old_bundles_drop(struct catalog *c, const struct listing *l)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < c->segment_count; i++)
+        if (i >= l->bundle_count || c->segments[i].file.last_index >= l->floor_index)
+            c->segments[kept++] = c->segments[i];
+    c->segment_count = kept;
+}
+
+/* Lists the window, and `margin` files of each kind from its first entry backward. */
+static bool files_list(struct catalog *c, size_t margin, uint64_t *ret_floor_index)
 {
     struct object_path dir = path_dir(&c->timeline.id, "log");
     struct object_path bundles = path_dir(&c->timeline.id, "bundles");
+    struct listing b = { .catalog = c, .margin = margin, .covered_from = UINT64_MAX };
     c->segment_count = c->redundant_count = 0;
-    c->dropped_index = 0;
-    if (repository_list(c->repository, dir.text, "", on_segment_name, c) != REPOSITORY_OK ||
-        repository_list(c->repository, bundles.text, "", on_bundle_name, c) != REPOSITORY_OK)
+    if (series_list(c->repository, bundles.text, NULL, on_bundle_name, &b) != REPOSITORY_OK)
         return repository_failed(c);
-    if (c->has_too_many_files || !is_drop_justified(c))
+    struct listing s = {
+        .catalog = c, .margin = margin, .bundle_count = c->segment_count, .ceiling = UINT64_MAX
+    };
+    if (series_list(c->repository, dir.text, &s.ceiling, on_segment_name, &s) != REPOSITORY_OK)
+        return repository_failed(c);
+    if (c->has_too_many_files)
         return error_set(c->error,
                          "%s has too many files: remove foreign ones, or run `holdfastctl backup "
                          "prune`",
                          dir.text);
+    old_bundles_drop(c, &s);
+    *ret_floor_index = max_u64(b.floor_index, s.floor_index);
     return redundant_partition(c);
 }
 
@@ -216,22 +265,26 @@ static bool last_find(struct catalog *c)
     return true;
 }
 
+/* Anyone can plant names, so a listing that ends among them is repeated with a larger margin. Each
+ * round but the last either does that or finds a damaged file, and both are limited. */
 bool catalog_log_list(struct catalog *c)
 {
     c->last = (struct segment){ 0 };
-    if (!files_list(c))
-        return false;
-    for (;;) { /* each round but the last finds a damaged bundle, and their number is limited */
+    for (size_t margin = 1; margin <= REPOSITORY_LIST_OBJECTS_MAX;) {
         size_t damaged = c->damaged_log_count;
-        if (!last_find(c))
+        uint64_t floor_index = 0;
+        if (!files_list(c, margin + 2 * damaged, &floor_index) || !last_find(c))
             return false;
         if (c->last.last.index > c->max_index)
             c->max_index = c->last.last.index;
-        if (c->damaged_log_count == damaged && !c->has_too_much_damage && !c->is_out_of_memory)
+        if (c->damaged_log_count > damaged || c->has_too_much_damage || c->is_out_of_memory)
+            continue;
+        if (c->last.last.index >= floor_index)
             return true;
-        if (!redundant_partition(c))
-            return false;
+        margin *= 4;
     }
+    return error_set(c->error, "%s has no readable file near its end",
+                     path_dir(&c->timeline.id, "log").text);
 }
 
 enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
@@ -245,13 +298,14 @@ enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path
         /* Anyone can build a bundle from valid headers, so its content must be verified. */
         enum fetch_err err =
             ret_file->last_index > 0
-                ? fetch_log(r, &c->timeline.id, *ret_file, ret_head, &entries, &size, c->error)
+                ? fetch_log_from(r, &c->timeline.id, *ret_file, index, ret_head, &entries, &size,
+                                 c->error)
                 : fetch_log_header(r, &c->timeline.id, *ret_file, ret_head, c->error);
         if (err == FETCH_OK)
             free(entries);
         if (err != FETCH_DAMAGED || !catalog_mark_bad(c, *ret_file))
             return err;
-        if (!redundant_partition(c))
+        if (!catalog_log_list(c))
             return FETCH_FAILED;
     }
     return FETCH_ABSENT;
@@ -260,7 +314,7 @@ enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path
 bool catalog_mark_bad(struct catalog *c, struct path_log file)
 {
     void *items = c->damaged_log;
-    if (is_marked_bad(c, file))
+    if (catalog_is_marked_bad(c, file))
         return false;
     c->has_too_much_damage = c->damaged_log_count == DAMAGED_LOG_FILES_MAX;
     c->is_out_of_memory |= !array_reserve_one(&items, c->damaged_log_count, sizeof *c->damaged_log);

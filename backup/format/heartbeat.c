@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "backup/format/object.h"
+#include "backup/format/series.h"
 #include "base/checksum.h"
 
 #define DIR "heartbeats"
@@ -28,7 +29,7 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     uint64_t number;
     if (path_parse_numbered(entry->name, DIR, &number))
         *newest = number;
-    return true;
+    return *newest == 0;
 }
 
 /* A listing is not atomic. If the leader writes the next heartbeat and removes the previous one
@@ -128,7 +129,7 @@ bool heartbeat_put(struct repository *r, const struct timeline_id *timeline,
         heartbeat->number = 0;
         return false;
     }
-    if (previous > 0)
+    if (previous > 0 && repository_may_remove(r))
         IGNORE(repository_remove(r, path_numbered(timeline, DIR, previous).text) != REPOSITORY_OK,
                "members need no permission to remove files");
     return true;
@@ -146,19 +147,21 @@ static bool on_batch_name(void *owner, const struct repository_entry *entry)
     return b->count < PRUNE_BATCH;
 }
 
-/* Each batch keeps its last heartbeat, with which the next batch starts. */
 bool heartbeats_prune(struct repository *r, const struct timeline_id *timeline, struct error *error)
 {
     struct batch b = { .count = PRUNE_BATCH };
-    struct object_path after = { "" };
-    while (b.count == PRUNE_BATCH) {
+    uint64_t ceiling;
+    if (!newest_find(r, timeline, &ceiling, error))
+        return false;
+    while (b.count == PRUNE_BATCH && ceiling-- > 0) {
         b.count = 0;
-        if (repository_list(r, path_dir(timeline, DIR).text, after.text, on_batch_name, &b) !=
+        if (series_list(r, path_dir(timeline, DIR).text, &ceiling, on_batch_name, &b) !=
             REPOSITORY_OK)
             return error_set(error, "%s", repository_error(r));
-        for (size_t i = 0; i + 1 < b.count; i++) {
-            after = path_numbered(timeline, DIR, b.numbers[i]);
-            enum repository_err err = repository_remove(r, after.text);
+        for (size_t i = 0; i < b.count; i++) {
+            ceiling = b.numbers[i];
+            enum repository_err err =
+                repository_remove(r, path_numbered(timeline, DIR, ceiling).text);
             if (err != REPOSITORY_OK && err != REPOSITORY_E_LOCKED)
                 return error_set(error, "%s", repository_error(r));
         }

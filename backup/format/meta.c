@@ -17,7 +17,7 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     uint64_t number;
     if (path_parse_numbered(entry->name, newest->key, &number))
         newest->number = number;
-    return true;
+    return newest->number == 0;
 }
 
 enum repository_err meta_read(struct repository *r, const struct timeline_id *timeline,

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backup/format/series.h"
 #include "base/assert.h"
 
 #define CLUSTER "%016" PRIx64
@@ -66,7 +67,8 @@ struct object_path path_records(uint64_t cluster_id)
 
 struct object_path path_record(uint64_t cluster_id, uint32_t number)
 {
-    return name_of(CLUSTER "/" RECORDS "/%0*" PRIu32, cluster_id, RECORD_DIGITS, number);
+    return name_of(CLUSTER "/" RECORDS "/%0*" PRIu32 "-%0*" PRIu32, cluster_id, RECORD_DIGITS,
+                   TIMELINE_NUMBER_MAX - number, RECORD_DIGITS, number);
 }
 
 struct object_path path_timeline_object(const struct timeline_id *timeline)
@@ -78,23 +80,24 @@ struct object_path path_timeline_object(const struct timeline_id *timeline)
 
 struct object_path path_segment(const struct timeline_id *timeline, uint64_t first_index)
 {
-    return name_of(CLUSTER "/%s/log/" NUMBER ".seg", timeline->cluster_id, timeline->name,
-                   first_index);
+    return name_of(CLUSTER "/%s/log/%s" NUMBER ".seg", timeline->cluster_id, timeline->name,
+                   series_key(first_index).text, first_index);
 }
 
 struct object_path path_log(const struct timeline_id *timeline, struct path_log log)
 {
     return log.last_index == 0
                ? path_segment(timeline, log.first_index)
-               : name_of(CLUSTER "/%s/bundles/" NUMBER "-" NUMBER ".tar", timeline->cluster_id,
-                         timeline->name, log.first_index, log.last_index);
+               : name_of(CLUSTER "/%s/bundles/%s" NUMBER "-" NUMBER ".tar", timeline->cluster_id,
+                         timeline->name, series_key(log.last_index).text, log.first_index,
+                         log.last_index);
 }
 
 struct object_path path_base_file(const struct timeline_id *timeline, uint64_t index,
                                   const char *file)
 {
-    return name_of(CLUSTER "/%s/base/" NUMBER "/%s", timeline->cluster_id, timeline->name, index,
-                   file);
+    return name_of(CLUSTER "/%s/base/%s" NUMBER "/%s", timeline->cluster_id, timeline->name,
+                   series_key(index).text, index, file);
 }
 
 struct object_path path_base_manifest(const struct timeline_id *timeline, uint64_t index)
@@ -109,13 +112,13 @@ struct object_path path_restore_point(const struct timeline_id *timeline, const 
 
 struct object_path path_verification(const struct timeline_id *timeline, uint64_t wall_ms)
 {
-    return name_of(CLUSTER "/%s/verifications/" NUMBER, timeline->cluster_id, timeline->name,
-                   wall_ms);
+    return path_numbered(timeline, "verifications", wall_ms);
 }
 
 struct object_path path_numbered(const struct timeline_id *timeline, const char *dir, uint64_t n)
 {
-    return name_of(CLUSTER "/%s/%s/" NUMBER, timeline->cluster_id, timeline->name, dir, n);
+    return name_of(CLUSTER "/%s/%s/%s" NUMBER, timeline->cluster_id, timeline->name, dir,
+                   series_key(n).text, n);
 }
 
 /* ---- parsing ---- */
@@ -174,11 +177,15 @@ bool path_parse_timeline(const char *name, struct timeline_id *ret_timeline)
     return end != NULL && *end == '/';
 }
 
+/* Returns the text after the directory and the sort key, or NULL. */
 static const char *after_dir(const char *name, const char *dir, struct timeline_id *ret_timeline)
 {
     const char *at = timeline_read(name, ret_timeline);
     size_t size = strlen(dir);
-    return at != NULL && strncmp(at, dir, size) == 0 ? at + size : NULL;
+    uint64_t number;
+    return at != NULL && strncmp(at, dir, size) == 0 && series_key_parse(at + size, &number)
+               ? at + size + SERIES_KEY_BYTES
+               : NULL;
 }
 
 /* Every parser ends with this comparison, so no two names stand for the same object. */
@@ -225,6 +232,7 @@ bool path_parse_record(const char *name, uint32_t *ret_number)
 {
     uint64_t cluster_id, number = 0;
     const char *at = number_read(name, CLUSTER_DIGITS, 16, "/" RECORDS "/", &cluster_id);
+    at = at != NULL ? number_read(at, RECORD_DIGITS, 10, "-", &number) : NULL;
     at = at != NULL ? number_read(at, RECORD_DIGITS, 10, "", &number) : NULL;
     *ret_number = (uint32_t)number;
     return at != NULL && number > 0 && is_canonical(name, path_record(cluster_id, *ret_number));

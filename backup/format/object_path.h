@@ -14,8 +14,10 @@
  *   <key>/<number>                 state kept by `backup prune` (meta.h)
  *
  * A base backup is named after its last entry rather than its revision, because leases and users
- * change without a new revision. Cluster IDs have 16 hexadecimal digits and indexes 20 decimal
- * digits, so names sort in numeric order.
+ * change without a new revision. Cluster IDs have 16 hexadecimal digits, and indexes 20 decimal
+ * digits. Each number above is preceded by a sort key, so that the newest object is listed first
+ * (series.h). The key of a bundle is that of its last entry, and that of a timeline record has only
+ * eight digits.
  *
  * A parser accepts a name only if formatting its result yields exactly that name. Otherwise a
  * planted alias would list an object twice, or list one that does not exist.

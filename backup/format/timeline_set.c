@@ -14,7 +14,7 @@
 
 /* Names are collected first, because a visitor may not use the repository's handle. */
 struct names {
-    uint32_t numbers[TIMELINE_SET_MAX]; /* of the chain's records */
+    uint32_t numbers[TIMELINE_SET_MAX]; /* of the chain's records, descending */
     size_t number_count;
     struct timeline_id dirs[TIMELINE_SET_MAX];
     size_t dir_count;
@@ -80,8 +80,8 @@ static bool records_read(struct timeline_set *set, struct repository *r, uint64_
     set->items = calloc(names->number_count + names->dir_count + 1, sizeof *set->items);
     if (!set->items)
         return error_set(error, "out of memory");
-    for (size_t i = 0; i < names->number_count && err != FETCH_FAILED; i++) {
-        if (names->numbers[i] > (i > 0 ? names->numbers[i - 1] : 0) + 1)
+    for (size_t i = names->number_count; i-- > 0 && err != FETCH_FAILED;) {
+        if (names->numbers[i] > (i + 1 < names->number_count ? names->numbers[i + 1] : 0) + 1)
             set->missing_number = names->numbers[i] - 1;
         err = fetch_record(r, cluster_id, names->numbers[i], &record, &set->damaged);
         if (err == FETCH_OK)
@@ -187,8 +187,8 @@ static struct slice log_scan_find(struct log_scan *s, uint64_t index, struct raf
         s->entries = NULL;
         s->err = catalog_log_locate(c, index, &file, &head);
         if (s->err == FETCH_OK)
-            s->err = fetch_log(c->repository, &c->timeline.id, file, &head, &s->entries, &size,
-                               c->error);
+            s->err = fetch_log_from(c->repository, &c->timeline.id, file, index, &head, &s->entries,
+                                    &size, c->error);
         if (s->err == FETCH_OK)
             s->rest = slice_of(s->entries, size);
     }
@@ -252,20 +252,26 @@ void timeline_set_locate_divergences(struct timeline_set *set, struct repository
 
 /* ---- what is archived ---- */
 
-/* Follows the log backward from `index`, until it meets a base backup or `kept_index`. */
+/* Whether the log leads from the newest base backup or from `kept_index` to `index`. */
 static bool timeline_holds(struct repository *r, const struct timeline_id *id, uint64_t kept_index,
                            uint64_t index)
 {
     struct error ignored;
-    struct catalog c;
-    bool ok = catalog_open_timeline(&c, r, id, catalog_window_from(kept_index), &ignored);
-    if (ok && c.base_count > 0)
-        kept_index = max_u64(kept_index, c.bases[c.base_count - 1].pos.index);
-    while (ok && index > kept_index) {
+    struct base base;
+    enum fetch_err err = fetch_base_newest(r, id, UINT64_MAX, &base, &ignored);
+    if (err == FETCH_OK)
+        kept_index = max_u64(kept_index, base.pos.index);
+    struct catalog c = { .repository = r,
+                         .error = &ignored,
+                         .timeline.id = *id,
+                         .window = catalog_window_from(kept_index + 1) };
+    bool ok = err != FETCH_FAILED && catalog_log_list(&c);
+    while (ok && kept_index < index) {
         struct path_log file;
         struct segment head;
-        ok = catalog_log_locate(&c, index, &file, &head) == FETCH_OK && head.last.index >= index;
-        index = ok ? head.first_index - 1 : index;
+        ok = catalog_log_locate(&c, kept_index + 1, &file, &head) == FETCH_OK &&
+             head.last.index > kept_index;
+        kept_index = ok ? head.last.index : kept_index;
     }
     catalog_done(&c);
     return ok;

@@ -74,6 +74,18 @@ bool timelines_end_find(struct repository *r, const struct timeline_record *time
 bool timelines_later_find(struct repository *r, uint64_t cluster_id, uint32_t number,
                           struct timeline_id *ret_later, struct error *error) MUST_USE;
 
+struct timeline_dirs {
+    struct timeline_id *items; /* by cluster and name, ascending; the caller frees it */
+    size_t count;
+    size_t capacity;
+    bool is_full;
+};
+
+/* Lists the timelines of all clusters by name alone, with one listing per cluster. Free `items`
+ * even after a failure. */
+bool timelines_dirs_list(struct repository *r, struct timeline_dirs *ret_dirs, struct error *error)
+    MUST_USE;
+
 /* Finds the newest timeline that has a directory. Its name is "" if there is none. */
 bool timelines_dir_find(struct repository *r, uint64_t cluster_id, struct timeline_id *ret_timeline,
                         struct error *error) MUST_USE;

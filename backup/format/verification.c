@@ -32,7 +32,7 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     uint64_t wall_ms;
     if (path_parse_numbered(entry->name, "verifications", &wall_ms))
         *newest_ms = wall_ms;
-    return true;
+    return *newest_ms == 0;
 }
 
 enum repository_err verification_find(struct repository *r, const struct timeline_id *timeline,

@@ -31,7 +31,7 @@ enum {
     UNFINISHED_TRIES_MAX = 16,  /* a legitimate sweep rarely wins the race even once */
     /* For the names in a listing. Each directory level may use half of what is left. */
     LIST_BYTES_MAX = 32 << 20,
-    /* Directory entries that a listing reads, in all passes. The largest log takes 800 million. */
+    /* Directory entries that a listing reads, in all passes. */
     LIST_READS_MAX = 1 << 30,
     /* The umask determines group access. Other users never have access. */
     FILE_MODE = 0660,
@@ -216,8 +216,7 @@ static const char *last_component(const char *name)
 
 enum walk {
     WALK_EXISTING,
-    WALK_CREATE,      /* creates missing directories */
-    WALK_CREATE_SYNC, /* also makes the name of each directory durable */
+    WALK_CREATE, /* creates missing directories, and makes the name of each one durable */
 };
 
 /* Opens the directory that `name` denotes up to its last slash, or the root if it has none. The
@@ -228,8 +227,7 @@ static int parent_open(const struct file_repository *r, const char *name, enum w
     for (const char *end = strchr(name, '/'); end != NULL && fd >= 0; end = strchr(name, '/')) {
         char component[REPOSITORY_NAME_BYTES_MAX];
         snprintf(component, sizeof component, "%.*s", (int)(end - name), name);
-        bool ok = (walk == WALK_EXISTING || dir_make(r, fd, component)) &&
-                  (walk != WALK_CREATE_SYNC || fsync(fd) == 0);
+        bool ok = walk == WALK_EXISTING || (dir_make(r, fd, component) && fsync(fd) == 0);
         int child_fd = ok ? dir_open(fd, component) : -1;
         close_keeping_errno(fd);
         fd = child_fd;
@@ -388,18 +386,15 @@ static enum repository_err name_assign(struct file_repository *r, struct file_pu
     return fail(r, "link a file to", name);
 }
 
-static enum repository_err file_put_commit(struct repository_put *base)
+static enum repository_err put_publish(struct file_repository *r, struct file_put *put)
 {
-    struct file_put *put = (struct file_put *)base;
-    struct file_repository *r = (struct file_repository *)base->repository;
-    if (fsync(put->fd) != 0)
-        return fail(r, "sync", base->name);
+    const struct repository_put *base = &put->base;
     /* Another writer may have created the directories and not synced them yet, so the first object
      * in a directory syncs all of its ancestors. */
     char dir[REPOSITORY_NAME_BYTES_MAX];
     snprintf(dir, sizeof dir, "%.*s", (int)(last_component(base->name) - base->name), base->name);
     bool is_durable = strcmp(dir, r->durable) == 0;
-    int parent_fd = parent_open(r, dir, is_durable ? WALK_CREATE : WALK_CREATE_SYNC);
+    int parent_fd = parent_open(r, dir, is_durable ? WALK_EXISTING : WALK_CREATE);
     if (parent_fd < 0 && errno == ENOTDIR)
         return repository_fail(&r->base, REPOSITORY_E_OBSTRUCTED,
                                "cannot create %s/%s: a file is in the way; remove it", r->location,
@@ -411,6 +406,21 @@ static enum repository_err file_put_commit(struct repository_put *base)
     if (err == REPOSITORY_OK && fsync(parent_fd) != 0)
         err = fail(r, "sync", dir);
     close(parent_fd);
+    return err;
+}
+
+/* An empty directory may be removed at any time (dirs_remove). */
+static enum repository_err file_put_commit(struct repository_put *base)
+{
+    struct file_put *put = (struct file_put *)base;
+    struct file_repository *r = (struct file_repository *)base->repository;
+    if (fsync(put->fd) != 0)
+        return fail(r, "sync", base->name);
+    enum repository_err err = put_publish(r, put);
+    for (int tries = 1; err == REPOSITORY_E_ABSENT && tries < UNFINISHED_TRIES_MAX; tries++) {
+        r->durable[0] = '\0';
+        err = put_publish(r, put);
+    }
     return err;
 }
 
@@ -657,6 +667,22 @@ static enum repository_err file_list_dirs(struct repository *repository, const c
 
 /* ---- remove ---- */
 
+/* Removes the directories that have become empty with the object, or they would pile up forever. */
+static void dirs_remove(struct file_repository *r, const char *name)
+{
+    char dir[REPOSITORY_NAME_BYTES_MAX];
+    bool is_removed = true;
+    snprintf(dir, sizeof dir, "%s", name);
+    for (char *slash; is_removed && (slash = strrchr(dir, '/')) != NULL;) {
+        *slash = '\0';
+        int parent_fd = parent_open(r, dir, WALK_EXISTING);
+        if (parent_fd < 0)
+            return;
+        is_removed = unlinkat(parent_fd, last_component(dir), AT_REMOVEDIR) == 0;
+        close(parent_fd);
+    }
+}
+
 static enum repository_err file_remove(struct repository *repository, const char *name)
 {
     struct file_repository *r = (struct file_repository *)repository;
@@ -669,6 +695,8 @@ static enum repository_err file_remove(struct repository *repository, const char
         err = fail(r, "remove", name);
     if (parent_fd >= 0)
         close(parent_fd);
+    if (is_removed)
+        dirs_remove(r, name);
     return err;
 }
 

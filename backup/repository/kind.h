@@ -20,6 +20,7 @@ struct repository {
     atomic_bool is_cancelled; /* a kind polls this while it waits */
     struct error error;
     bool had_outage;
+    bool has_refused_removal;
 };
 
 struct repository_put {
@@ -52,9 +53,6 @@ struct repository_kind {
     /* NULL: directories are derived from `list`. */
     enum repository_err (*list_dirs)(struct repository *repository, const char *prefix,
                                      const char *after, repository_visit_fn *visit, void *owner);
-    /* The number of objects that cost as much to list as starting a new listing at any name. 0: a
-     * new listing may cost as much as a complete one. */
-    size_t list_page_objects;
     enum repository_err (*remove)(struct repository *repository, const char *name);
     /* NULL: object lock is not supported. */
     enum repository_err (*lock_days)(struct repository *repository, uint32_t *ret_days);

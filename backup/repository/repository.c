@@ -41,8 +41,7 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
 enum repository_err repository_fail_long_list(struct repository *repository, const char *prefix)
 {
     return repository_fail(repository, REPOSITORY_E_TOO_LARGE,
-                           "cannot list \"%.200s\": more than %d objects; remove foreign files and "
-                           "the oldest segments",
+                           "cannot list \"%.200s\": more than %d objects; remove foreign files",
                            prefix, REPOSITORY_LIST_OBJECTS_MAX);
 }
 
@@ -373,7 +372,7 @@ enum repository_err repository_list(struct repository *repository, const char *p
 /* Derives directories from the names of their objects. */
 struct dir_list {
     size_t prefix_bytes;
-    size_t objects_max; /* per directory, before a new listing skips the rest; 0: no limit */
+    size_t objects_max; /* per directory, before a new listing skips the rest */
     repository_visit_fn *visit;
     void *owner;
     char dir[REPOSITORY_NAME_BYTES_MAX]; /* the last one visited */
@@ -407,15 +406,14 @@ enum repository_err repository_list_dirs(struct repository *repository, const ch
     ASSERT(is_prefix(prefix) && (prefix[0] == '\0' || prefix[strlen(prefix) - 1] == '/'));
     if (repository->kind->list_dirs != NULL)
         return repository->kind->list_dirs(repository, prefix, after, visit, owner);
-    struct dir_list list = { .prefix_bytes = strlen(prefix),
-                             .objects_max = repository->kind->list_page_objects,
-                             .visit = visit,
-                             .owner = owner };
+    struct dir_list list = {
+        .prefix_bytes = strlen(prefix), .objects_max = 1000, .visit = visit, .owner = owner
+    };
     snprintf(list.dir, sizeof list.dir, "%s", after);
     for (size_t listed = 0; listed <= REPOSITORY_LIST_OBJECTS_MAX; listed += list.objects_max) {
         char from[REPOSITORY_NAME_BYTES_MAX];
         memcpy(from, list.dir, sizeof from);
-        if (from[0] != '\0')
+        if (from[0] != '\0' && from[strlen(from) - 1] == '/')
             from[strlen(from) - 1] = '0'; /* follows '/', so it sorts after the whole directory */
         list.skips = false;
         err = repository_list(repository, prefix, from, on_dir_object, &list);
@@ -428,7 +426,16 @@ enum repository_err repository_list_dirs(struct repository *repository, const ch
 enum repository_err repository_remove(struct repository *repository, const char *name)
 {
     enum repository_err err = check(repository, name);
-    return err == REPOSITORY_OK ? repository->kind->remove(repository, name) : err;
+    if (err == REPOSITORY_OK)
+        err = repository->kind->remove(repository, name);
+    repository->has_refused_removal |=
+        err == REPOSITORY_E_DENIED || err == REPOSITORY_E_LOCKED || err == REPOSITORY_E_UNSUPPORTED;
+    return err;
+}
+
+bool repository_may_remove(const struct repository *repository)
+{
+    return !repository->has_refused_removal;
 }
 
 enum repository_err repository_lock_days(struct repository *repository, uint32_t *ret_days)

@@ -23,7 +23,7 @@
 
 enum {
     REPOSITORY_NAME_BYTES_MAX = 512, /* with the NUL */
-    /* Per listing: half a year of one segment per second, if `backup prune` never runs. */
+    /* Per listing, so that a hostile server cannot make one last forever. */
     REPOSITORY_LIST_OBJECTS_MAX = 1 << 24,
 };
 
@@ -36,6 +36,7 @@ enum {
     X(REPOSITORY_E_URL, "invalid repository URL")                                                 \
     X(REPOSITORY_E_DENIED, "access to the repository was denied")                                 \
     X(REPOSITORY_E_LOCKED, "the object is protected by a retention lock")                         \
+    X(REPOSITORY_E_COLD, "the object is in cold storage")                                         \
     X(REPOSITORY_E_FULL, "the repository is full")                                                \
     X(REPOSITORY_E_UNAVAILABLE, "the repository is temporarily unavailable")                      \
     X(REPOSITORY_E_UNSUPPORTED, "the repository does not support conditional writes")             \
@@ -144,14 +145,15 @@ typedef bool repository_visit_fn(void *owner, const struct repository_entry *ent
 /* Visits, in byte order, the objects whose names start with `prefix` and sort after `after`. Both
  * may be "". This holds even for a hostile server: other names and invalid ones are skipped, and a
  * listing fails if it is out of order or exceeds REPOSITORY_LIST_OBJECTS_MAX. Names and sizes are
- * not authenticated. */
+ * not authenticated. Not every store can skip to `after`, so the names before it may cost as much
+ * as the others; see backup/format/series.h. */
 enum repository_err repository_list(struct repository *repository, const char *prefix,
                                     const char *after, repository_visit_fn *visit, void *owner)
     MUST_USE;
 
 /* Visits the directories directly below `prefix`, which is "" or ends with a slash, in the same
  * order and under the same limit. Their names include the prefix and end with a slash; they may be
- * empty. The cost is at most linear in the number of objects. After an error, the names that were
+ * empty. After an error, the names that were
  * visited are valid but incomplete. `after` is "" or the name of such a directory. */
 enum repository_err repository_list_dirs(struct repository *repository, const char *prefix,
                                          const char *after, repository_visit_fn *visit, void *owner)
@@ -159,6 +161,10 @@ enum repository_err repository_list_dirs(struct repository *repository, const ch
 
 /* Succeeds if the object does not exist. A removed object may reappear after a power failure. */
 enum repository_err repository_remove(struct repository *repository, const char *name) MUST_USE;
+
+/* False once the repository has refused a removal through this handle. Optional cleanup then stops.
+ */
+bool repository_may_remove(const struct repository *repository);
 
 /* Gets the number of days for which object lock protects each new object; 0: none. */
 enum repository_err repository_lock_days(struct repository *repository, uint32_t *ret_days)

@@ -30,6 +30,8 @@ static enum repository_err err_translate(enum s3_err err)
         return REPOSITORY_E_EXISTS;
     case S3_E_DENIED:
         return REPOSITORY_E_DENIED;
+    case S3_E_COLD:
+        return REPOSITORY_E_COLD;
     case S3_E_FULL:
         return REPOSITORY_E_FULL;
     case S3_E_UNAVAILABLE:
@@ -247,7 +249,11 @@ static enum repository_err s3_get(struct repository *repository, const char *nam
 
 /* ---- list ---- */
 
+/* Most listings stop after a few names, so the first page is short. */
+#define FIRST_PAGE_KEYS "200"
+
 struct page {
+    bool lists_dirs;
     char next[S3_QUERY_BYTES_MAX / 2]; /* the continuation token */
     bool is_last;
     bool is_stopped; /* the visitor stopped the listing */
@@ -270,11 +276,12 @@ static void page_read(const struct s3_repository *r, struct slice xml, struct pa
     char key[S3_KEY_BYTES_MAX] = "", number[32] = "", truncated[8] = "";
     struct xml_element element;
     while (!page->is_stopped && xml_next(&xml, &element)) {
-        if (xml_is(&element, "Key") && !xml_text(&element, key, sizeof key))
+        if ((xml_is(&element, "Key") || xml_is(&element, "Prefix")) &&
+            !xml_text(&element, key, sizeof key))
             key[0] = '\0'; /* too long to be one of ours */
         if (xml_is(&element, "Size"))
             IGNORE(xml_text(&element, number, sizeof number), "a valid size always fits");
-        if (xml_is(&element, "Contents"))
+        if (xml_is(&element, "Contents") || xml_is(&element, "CommonPrefixes"))
             page->is_stopped = !entry_visit(r, key, strtoull(number, NULL, 10), visit, owner);
         if (xml_is(&element, "IsTruncated"))
             IGNORE(xml_text(&element, truncated, sizeof truncated),
@@ -298,7 +305,10 @@ static enum repository_err page_get(struct s3_repository *r, const char *prefix,
     };
     bool ok =
         (page->next[0] == '\0' || s3_query_add(&parameters, "continuation-token", page->next)) &&
+        (!page->lists_dirs || s3_query_add(&parameters, "delimiter", "/")) &&
         s3_query_add(&parameters, "list-type", "2") &&
+        (page->next[0] != '\0' || page->lists_dirs ||
+         s3_query_add(&parameters, "max-keys", FIRST_PAGE_KEYS)) &&
         s3_query_add(&parameters, "prefix", prefix_key.text) &&
         (after[0] == '\0' || s3_query_add(&parameters, "start-after", after_key.text));
     if (!ok)
@@ -311,11 +321,12 @@ static enum repository_err page_get(struct s3_repository *r, const char *prefix,
     return REPOSITORY_OK;
 }
 
-static enum repository_err s3_list(struct repository *repository, const char *prefix,
-                                   const char *after, repository_visit_fn *visit, void *owner)
+static enum repository_err pages_list(struct repository *repository, bool lists_dirs,
+                                      const char *prefix, const char *after,
+                                      repository_visit_fn *visit, void *owner)
 {
     struct s3_repository *r = (struct s3_repository *)repository;
-    struct page page = { 0 };
+    struct page page = { .lists_dirs = lists_dirs };
     size_t size = 0;
     uint8_t *xml = malloc(LIST_BYTES);
     if (xml == NULL)
@@ -334,6 +345,54 @@ static enum repository_err s3_list(struct repository *repository, const char *pr
     }
     free(xml);
     return err;
+}
+
+static enum repository_err s3_list(struct repository *repository, const char *prefix,
+                                   const char *after, repository_visit_fn *visit, void *owner)
+{
+    return pages_list(repository, false, prefix, after, visit, owner);
+}
+
+struct dirs {
+    const char *prefix;
+    const char *after;
+    repository_visit_fn *visit;
+    void *owner;
+    char last[REPOSITORY_NAME_BYTES_MAX];
+    bool is_unsorted;
+};
+
+/* Also accepts the objects in a directory, from a server that ignores the delimiter. */
+static bool on_dir(void *owner, const struct repository_entry *entry)
+{
+    struct dirs *d = owner;
+    char name[REPOSITORY_NAME_BYTES_MAX] = "";
+    size_t size = strlen(d->prefix);
+    if (strncmp(entry->name, d->prefix, size) != 0)
+        return true;
+    size += strcspn(entry->name + size, "/");
+    if (entry->name[size] != '/' || size + 1 >= sizeof name ||
+        !repository_name_is_valid(memcpy(name, entry->name, size)))
+        return true;
+    name[size] = '/';
+    if (strcmp(name, d->after) <= 0 || strcmp(name, d->last) == 0)
+        return true;
+    d->is_unsorted = strcmp(name, d->last) < 0;
+    memcpy(d->last, name, sizeof name);
+    return !d->is_unsorted && d->visit(d->owner, &(struct repository_entry){ .name = name });
+}
+
+static enum repository_err s3_list_dirs(struct repository *repository, const char *prefix,
+                                        const char *after, repository_visit_fn *visit, void *owner)
+{
+    struct dirs dirs = { .prefix = prefix, .after = after, .visit = visit, .owner = owner };
+    enum repository_err err = pages_list(repository, true, prefix, after, on_dir, &dirs);
+    return dirs.is_unsorted
+               ? repository_fail(
+                     repository, REPOSITORY_E_IO,
+                     "the repository does not sort names by their bytes: it lists %.200s too late",
+                     dirs.last)
+               : err;
 }
 
 /* ---- remove ---- */
@@ -410,7 +469,7 @@ const struct repository_kind repository_s3_kind = {
     .put_free = s3_put_free,
     .get = s3_get,
     .list = s3_list,
-    .list_page_objects = 1000,
+    .list_dirs = s3_list_dirs,
     .remove = s3_remove,
     .lock_days = s3_lock_days,
 };

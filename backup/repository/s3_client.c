@@ -280,6 +280,8 @@ static enum s3_err status_classify(long status, const char *code)
         return S3_E_FULL;
     if (code_is_one_of(code, busy))
         return S3_E_UNAVAILABLE;
+    if (strcmp(code, "InvalidObjectState") == 0)
+        return S3_E_COLD;
     if (code_is_one_of(code, expired))
         return S3_E_DENIED;
     switch (status) {

@@ -24,6 +24,7 @@ enum s3_err {
     S3_E_ABSENT,      /* no such object or upload */
     S3_E_EXISTS,      /* a precondition failed */
     S3_E_DENIED,      /* the credentials are missing, wrong or lack permission */
+    S3_E_COLD,        /* the object must first be restored from an archival storage class */
     S3_E_FULL,        /* a quota is exhausted */
     S3_E_UNAVAILABLE, /* no response, or the server is busy */
     S3_E_UNSUPPORTED, /* the server does not implement this request */

@@ -31,9 +31,7 @@ static bool repository_begin(struct copy *s)
 
 static bool catalog_begin(struct copy *s)
 {
-    const char *cluster = s->options->cluster;
-    return s->is_fork ? catalog_open(&s->catalog, s->handles[0], cluster, "", s->error)
-                      : catalog_open_newest(&s->catalog, s->handles[0], cluster, s->error);
+    return catalog_open(&s->catalog, s->handles[0], s->options->cluster, "", s->error);
 }
 
 static void on_warning(void *owner, const char *text)

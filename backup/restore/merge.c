@@ -3,245 +3,228 @@
 #include <stdlib.h>
 
 #include "backup/format/bundle.h"
-#include "backup/restore/catalog_remove.h"
-#include "base/buffer.h"
+#include "backup/format/catalog.h"
+#include "backup/format/series.h"
+#include "base/number.h"
 
-struct merge {
-    const struct merge_options *options;
-    struct catalog *catalog;
-    struct merge_result result;
-    size_t old_count;    /* catalog files that may be replaced: all but the newest */
-    size_t newest_count; /* valid files after those */
-    size_t *numbers;     /* catalog positions of the segments being processed */
-    size_t count;
-    struct bundle bundle; /* being built */
-    bool is_full;         /* the next segment does not fit, or cannot be read */
-    bool is_read;         /* false: the repository failed first */
-    struct slice file;    /* an existing bundle that should contain the segments */
-    size_t same;          /* how many of them it contains byte for byte */
-    struct error *error;
+enum {
+    /* Above these sizes, the transfer costs more than the request, so a second copy is a waste. */
+    SMALL_SEGMENT_BYTES = 64 << 10,
+    SMALL_BUNDLE_BYTES = 1 << 20,
+    FULL_BUNDLE_BYTES = 8 << 20,
+    INNER_BUNDLES_MAX = 2 * MERGE_FANOUT, /* allows for a second writer */
 };
 
-/* A segment as stored. */
-struct fetched {
-    enum fetch_err err;
-    struct segment segment;
-    uint8_t *bytes;
-    size_t size;
-    struct error why;
-};
-
-static void segment_fetch(void *owner, struct repository *r, size_t number, void *item)
+static bool repository_failed(const struct catalog *c)
 {
-    const struct merge *m = owner;
-    const struct catalog *c = m->catalog;
-    struct fetched *fetched = item;
-    fetched->err =
-        fetch_log_file(r, &c->timeline.id, c->segments[m->numbers[number]].file, &fetched->segment,
-                       &fetched->bytes, &fetched->size, &fetched->why);
+    return error_set(c->error, "%s", repository_error(c->repository));
 }
 
-static bool segments_fetch(struct merge *m, bool (*take)(void *owner, size_t number, void *item))
+/* ---- bundling ---- */
+
+/* Stops at the first file that is unreadable or does not fit. */
+static bool bundle_fill(const struct catalog *c, size_t first, size_t count, struct bundle *bundle)
 {
-    const struct worker_pool_task task = { .count = m->count,
-                                           .item_bytes = sizeof(struct fetched),
-                                           .run = segment_fetch,
-                                           .take = take,
-                                           .owner = m };
-    return worker_pool_run(&m->options->worker_pool, &task, m->error);
-}
-
-/* A later run removes segments that are still locked (duplicates_remove). */
-static bool segments_remove(struct merge *m, size_t count)
-{
-    struct catalog_removed removed;
-    return catalog_log_remove(m->catalog, &m->options->worker_pool, m->numbers, count, &removed,
-                              m->error);
-}
-
-/* ---- which files to leave alone ---- */
-
-/* Numbers count back from the end of the log. */
-static void header_read(void *owner, struct repository *r, size_t number, void *item)
-{
-    const struct catalog *c = ((const struct merge *)owner)->catalog;
-    struct fetched *fetched = item;
-    fetched->err =
-        fetch_log_header(r, &c->timeline.id, c->segments[c->segment_count - 1 - number].file,
-                         &fetched->segment, &fetched->why);
-}
-
-static bool on_header(void *owner, size_t number, void *item)
-{
-    struct merge *m = owner;
-    const struct fetched *fetched = item;
-    if (!m->is_read || m->newest_count == m->options->segments_max)
-        return false;
-    if (fetched->err == FETCH_FAILED)
-        m->is_read = error_set(m->error, "%s", fetched->why.message);
-    if (fetched->err == FETCH_OK && ++m->newest_count == m->options->segments_max)
-        m->old_count = m->catalog->segment_count - 1 - number;
-    return m->is_read;
-}
-
-/* Anyone can add names, so only files with a valid header count among the newest. */
-static bool old_count_find(struct merge *m)
-{
-    const struct worker_pool_task task = { .count = m->catalog->segment_count,
-                                           .item_bytes = sizeof(struct fetched),
-                                           .run = header_read,
-                                           .take = on_header,
-                                           .owner = m };
-    m->is_read = true;
-    return task.count <= m->options->segments_max ||
-           worker_pool_run(&m->options->worker_pool, &task, m->error) ||
-           m->newest_count == m->options->segments_max;
-}
-
-/* ---- building a bundle ---- */
-
-static bool on_segment(void *owner, size_t number, void *item)
-{
-    (void)number;
-    struct merge *m = owner;
-    const struct fetched *fetched = item;
-    if (fetched->err == FETCH_FAILED && !m->is_full)
-        m->is_read = error_set(m->error, "%s", fetched->why.message);
-    m->is_full =
-        m->is_full || fetched->err != FETCH_OK || !bundle_fits(&m->bundle, &fetched->segment) ||
-        !bundle_add(&m->bundle, &fetched->segment, slice_of(fetched->bytes, fetched->size));
-    if (fetched->err == FETCH_OK)
-        free(fetched->bytes);
-    return !m->is_full;
-}
-
-/* The bundle is built from verified segments, and read back before they are removed. */
-static bool file_put(struct merge *m)
-{
-    uint8_t *bytes;
-    size_t size;
-    struct repository *r = m->catalog->repository;
-    const struct path_log log = { m->bundle.all.first_index, m->bundle.all.last.index };
-    struct object_path name = path_log(&m->catalog->timeline.id, log);
-    if (!bundle_end(&m->bundle))
-        return error_set(m->error, "out of memory");
-    struct slice file = buffer_slice(&m->bundle.file);
-    enum repository_err err = repository_create(r, name.text, file);
-    if (err == REPOSITORY_OK)
-        err = repository_get_whole(r, name.text, file.size, &bytes, &size);
-    if (err != REPOSITORY_OK)
-        return error_set(m->error, "%s", repository_error(r));
-    bool matches = slice_equal(slice_of(bytes, size), file);
-    free(bytes);
-    return matches ||
-           error_set(m->error, "%s is damaged; remove it and run this command again", name.text);
-}
-
-/* Bundles as many of the segments as fit. */
-static bool file_make(struct merge *m)
-{
-    m->is_full = false;
-    m->is_read = true;
-    bool ok = (segments_fetch(m, on_segment) || m->is_full) && m->is_read;
-    size_t count = m->bundle.count;
-    if (ok && count > 1) {
-        ok = file_put(m) && segments_remove(m, count);
-        m->result.segments += count;
-        m->result.files++;
+    for (size_t i = 0; i < count && bundle->count == i; i++) {
+        const struct path_log file = c->segments[first + i].file;
+        struct segment head;
+        uint8_t *bytes;
+        size_t size;
+        enum fetch_err err =
+            fetch_log_file(c->repository, &c->timeline.id, file, &head, &bytes, &size, c->error);
+        if (err != FETCH_OK)
+            return err != FETCH_FAILED;
+        bool ok = !bundle_fits(bundle, &head) ||
+                  (file.last_index > 0 ? bundle_add_all : bundle_add)(bundle, &head,
+                                                                      slice_of(bytes, size));
+        free(bytes);
+        if (!ok)
+            return error_set(c->error, "out of memory");
     }
-    bundle_done(&m->bundle);
-    m->count = count;
-    return ok;
-}
-
-/* Collects consecutive unbundled segments, starting at position `from`. */
-static void segments_find(struct merge *m, size_t from)
-{
-    const struct catalog *c = m->catalog;
-    m->count = 0;
-    while (m->count < m->options->segments_max &&
-           c->segments[from + m->count].file.last_index == 0) {
-        m->numbers[m->count] = from + m->count;
-        m->count++;
-    }
-}
-
-static bool files_make(struct merge *m)
-{
-    size_t at = 0;
-    bool ok = true;
-    while (ok && at + m->options->segments_max <= m->old_count) {
-        segments_find(m, at);
-        ok = m->count == 0 || file_make(m);
-        at += m->count > 0 ? m->count : 1;
-    }
-    return ok;
-}
-
-/* ---- leftovers of an interrupted run ---- */
-
-static bool on_duplicate(void *owner, size_t number, void *item)
-{
-    struct merge *m = owner;
-    const struct fetched *fetched = item;
-    if (fetched->err == FETCH_FAILED)
-        return error_set(m->error, "%s", fetched->why.message);
-    if (fetched->err == FETCH_OK && bundle_has(m->file, slice_of(fetched->bytes, fetched->size)))
-        m->numbers[m->same++] = m->numbers[number];
-    if (fetched->err == FETCH_OK)
-        free(fetched->bytes);
     return true;
 }
 
-static void duplicates_find(struct merge *m, struct path_log log)
+/* If the name is occupied, readers find out whether that object is valid. */
+static bool bundle_put(const struct catalog *c, struct bundle *bundle)
 {
-    const struct catalog *c = m->catalog;
-    m->count = 0;
-    for (size_t i = c->segment_count; i < c->segment_count + c->redundant_count; i++) {
-        struct path_log duplicate = c->segments[i].file;
-        if (duplicate.last_index == 0 && duplicate.first_index >= log.first_index &&
-            duplicate.first_index <= log.last_index)
-            m->numbers[m->count++] = i;
-    }
+    const struct path_log file = { bundle->all.first_index, bundle->all.last.index };
+    if (!bundle_end(bundle))
+        return error_set(c->error, "out of memory");
+    enum repository_err err = repository_create(c->repository, path_log(&c->timeline.id, file).text,
+                                                buffer_slice(&bundle->file));
+    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED ||
+           repository_failed(c);
 }
 
-/* Removes the segments that the bundle contains byte for byte, once all of it is verified. */
-static bool duplicates_remove(struct merge *m, struct path_log log)
+static bool is_input(const struct catalog_segment *file, size_t level)
+{
+    return file->file.last_index == 0 ? file->bytes < SMALL_SEGMENT_BYTES
+                                      : level > 0 && file->bytes < SMALL_BUNDLE_BYTES;
+}
+
+/* Bundles the files that end before an entry. The last of them wait until there are enough. */
+static bool level_run(struct merge *m, const struct catalog *c, size_t level, uint64_t before_index)
+{
+    size_t at = catalog_find(c, m->next_index[level]), end = catalog_find(c, before_index);
+    for (at = at < c->segment_count ? at : 0; at < end && end < c->segment_count;) {
+        struct bundle bundle = { .count = 0 };
+        size_t count = 0;
+        for (uint64_t bytes = 0; count < m->fanout && bytes < FULL_BUNDLE_BYTES; count++) {
+            if (at + count == end)
+                return true;
+            if (!is_input(&c->segments[at + count], level))
+                break;
+            bytes += c->segments[at + count].bytes;
+        }
+        bool ok = count < 2 || (bundle_fill(c, at, count, &bundle) &&
+                                (bundle.count < 2 || bundle_put(c, &bundle)));
+        at += max_u64(bundle.count, 1);
+        bundle_done(&bundle);
+        if (!ok)
+            return false;
+        m->next_index[level] = c->segments[at].file.first_index;
+    }
+    return true;
+}
+
+/* ---- removing copies ---- */
+
+/* Whether a log file is readable, and `is_contained` accepts it. */
+static bool copy_compare(const struct catalog *c, struct path_log file, struct slice kept,
+                         bool (*is_contained)(struct slice kept, struct slice copy))
 {
     uint8_t *bytes;
     size_t size;
-    struct segment all;
-    duplicates_find(m, log);
-    if (m->count == 0)
-        return true;
-    struct catalog *c = m->catalog;
-    if (fetch_log_file(c->repository, &c->timeline.id, log, &all, &bytes, &size, m->error) !=
-        FETCH_OK)
+    if (repository_get_whole(c->repository, path_log(&c->timeline.id, file).text, kept.size, &bytes,
+                             &size) != REPOSITORY_OK)
         return false;
-    m->file = slice_of(bytes, size);
-    m->same = 0;
-    bool ok = segments_fetch(m, on_duplicate) && segments_remove(m, m->same);
+    bool is = is_contained(kept, slice_of(bytes, size));
+    free(bytes);
+    return is;
+}
+
+/* Whether the bundle consists of the stored segments, and of nothing else. */
+static bool segments_compare(const struct catalog *c, struct slice bundle)
+{
+    struct slice part;
+    struct segment head;
+    struct path_log file = { 0 };
+    while (bundle_next(&bundle, &file.first_index, &part))
+        if (segment_peek(repository_keys(c->repository), part, &head) != CONTAINER_OK ||
+            head.first_index != file.first_index || !copy_compare(c, file, part, slice_equal))
+            return false;
+    return true;
+}
+
+static bool file_remove(const struct catalog *c, struct path_log file)
+{
+    return repository_remove(c->repository, path_log(&c->timeline.id, file).text) == REPOSITORY_OK;
+}
+
+struct inner_bundles {
+    struct path_log outer;
+    struct path_log items[INNER_BUNDLES_MAX];
+    size_t count;
+};
+
+static bool on_bundle_name(void *owner, const struct repository_entry *entry)
+{
+    struct inner_bundles *inner = owner;
+    const struct path_log outer = inner->outer;
+    struct path_log file;
+    if (!path_parse_bundle(entry->name, &file))
+        return true;
+    if (file.first_index > outer.first_index ||
+        (file.first_index == outer.first_index && file.last_index < outer.last_index))
+        inner->items[inner->count++] = file;
+    return file.last_index >= outer.first_index && inner->count < INNER_BUNDLES_MAX;
+}
+
+static bool copies_remove(const struct catalog *c, struct path_log outer, struct slice bundle)
+{
+    struct inner_bundles inner = { .outer = outer };
+    struct path_log file = { 0 };
+    struct slice part;
+    for (struct slice rest = bundle; bundle_next(&rest, &file.first_index, &part);)
+        if (!file_remove(c, file))
+            return false;
+    if (series_list(c->repository, path_dir(&c->timeline.id, "bundles").text, &outer.last_index,
+                    on_bundle_name, &inner) != REPOSITORY_OK)
+        return false;
+    for (size_t i = 0; i < inner.count; i++)
+        if (copy_compare(c, inner.items[i], bundle, bundle_has_all) &&
+            !file_remove(c, inner.items[i]))
+            return false;
+    return true;
+}
+
+static bool bundle_deduplicate(const struct catalog *c, struct path_log file)
+{
+    struct repository *r = c->repository;
+    struct segment head;
+    uint8_t *bytes;
+    size_t size;
+    /* The first segment is gone if an earlier leader has done this. */
+    enum fetch_err err =
+        fetch_segment_header(r, &c->timeline.id, file.first_index, &head, c->error);
+    if (err == FETCH_OK)
+        err = fetch_log_file(r, &c->timeline.id, file, &head, &bytes, &size, c->error);
+    if (err != FETCH_OK)
+        return err != FETCH_FAILED;
+    const struct slice bundle = slice_of(bytes, size);
+    bool ok = !segments_compare(c, bundle) || copies_remove(c, file, bundle) ||
+              !repository_may_remove(r) || repository_failed(c);
     free(bytes);
     return ok;
 }
 
-bool merge_run(const struct merge_options *options, struct merge_result *ret_result,
-               struct error *error)
+/* Stays at least one removal behind, so that readers have long since seen each bundle, and a
+ * standby that polls for the next segment by name still finds it. */
+static bool removal_run(struct merge *m, const struct catalog *c, uint64_t before_index)
 {
-    struct catalog *c = options->catalog;
-    struct merge m = { .options = options, .catalog = c, .error = error };
-    if (!catalog_log_list(c))
-        return error_set(error, "%s", c->error->message);
-    size_t capacity = options->segments_max + c->redundant_count;
-    m.numbers = calloc(capacity, sizeof *m.numbers);
-    bool ok = m.numbers != NULL || error_set(error, "out of memory");
-    ok = ok && old_count_find(&m);
-    /* The newest segments are kept, even if another writer has bundled them. */
-    for (size_t i = 0; i < m.old_count && ok; i++)
-        if (c->segments[i].file.last_index > 0)
-            ok = duplicates_remove(&m, c->segments[i].file);
-    ok = ok && files_make(&m);
-    free(m.numbers);
-    *ret_result = m.result;
+    uint64_t from_index = m->removed_index;
+    before_index = min_u64(before_index, m->removable_index);
+    m->removed_index = max_u64(from_index, before_index);
+    m->removable_index = m->next_index[MERGE_LEVELS - 1];
+    for (size_t i = 0; i < c->segment_count && repository_may_remove(c->repository); i++) {
+        const struct path_log file = c->segments[i].file;
+        if (file.last_index >= from_index && file.last_index < before_index &&
+            !bundle_deduplicate(c, file))
+            return false;
+    }
+    return true;
+}
+
+/* ---- rounds ---- */
+
+struct merge merge_begin(const struct timeline_id *timeline, uint64_t from_index, size_t fanout)
+{
+    ASSERT(from_index > 0 && fanout > 0 && fanout % 4 == 0);
+    return (struct merge){ .timeline = *timeline,
+                           .fanout = fanout,
+                           .next_index = { from_index, from_index },
+                           .removed_index = from_index };
+}
+
+bool merge_run(struct merge *m, struct repository *r, uint64_t bundle_before,
+               uint64_t remove_before, struct error *error)
+{
+    bool removes = m->rounds % (m->fanout / 4) == 0;
+    uint64_t listed_index = m->next_index[0];
+    struct catalog c = { .repository = r,
+                         .error = error,
+                         .timeline.id = m->timeline,
+                         .window =
+                             catalog_window_from(removes ? m->removed_index : m->next_index[1]) };
+    bool ok = catalog_log_list(&c) && level_run(m, &c, 0, bundle_before);
+    /* New bundles normally wait for the next round's listing, but a short term has only one. */
+    if (ok && m->rounds == 0 && m->next_index[0] > listed_index) {
+        listed_index = m->next_index[0];
+        ok = catalog_log_list(&c);
+    }
+    ok = ok && level_run(m, &c, 1, min_u64(listed_index, bundle_before));
+    m->rounds += ok;
+    ok = ok && (!removes || removal_run(m, &c, remove_before));
+    catalog_done(&c);
     return ok;
 }

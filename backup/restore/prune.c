@@ -4,24 +4,31 @@
 
 #include "backup/format/heartbeat.h"
 #include "backup/format/meta.h"
-#include "backup/restore/catalog_remove.h"
+#include "backup/format/series.h"
+#include "backup/restore/expired_log.h"
 #include "backup/restore/timestamps.h"
 #include "backup/restore/verify.h"
+#include "base/number.h"
 #include "state/machine/incident.h"
 
 struct prune {
     const struct prune_options *options;
-    const struct catalog *catalog;
+    struct catalog *catalog;
     struct prune_result result;
     struct retention_base *bases; /* as in the catalog */
     struct retention_restore_point *restore_points;
     size_t restore_point_count;
     uint64_t incident_ms; /* the window reaches back before this; 0: no incident */
     bool has_new_window;
-    size_t *old_log; /* catalog positions of the log files to remove */
-    size_t old_log_count;
+    struct expired_log expired;
     struct error *error;
 };
+
+static bool catalog_failed(struct prune *p)
+{
+    *p->error = *p->catalog->error;
+    return false;
+}
 
 /* ---- preconditions ---- */
 
@@ -82,6 +89,8 @@ static bool meta_commit(struct prune *p)
 static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t *ret_index)
 {
     const struct catalog *c = p->catalog;
+    if (!catalog_extend_log(p->catalog, base))
+        return catalog_failed(p);
     size_t begin = 0, end = c->segment_count;
     *ret_index = base + 1 < c->base_count ? c->bases[base + 1].pos.index - 1 : UINT64_MAX;
     while (begin < end) {
@@ -154,6 +163,8 @@ static bool retention_apply(struct prune *p, uint64_t end_ms)
         if (first == 0)
             return true;
         struct retention_base *base = &p->bases[first];
+        if (!catalog_extend_log(p->catalog, first - min_u64(first, TIMESTAMPS_SPARE_BASES)))
+            return catalog_failed(p);
         if (!timestamps_scan_before(c, &p->options->worker_pool, base->index, base->wall_ms,
                                     &before, p->error))
             return false;
@@ -201,18 +212,49 @@ static bool object_remove(struct prune *p, const char *name, uint64_t bytes)
     return true;
 }
 
+enum { BATCH_FILES = 1000 };
+
+/* One batch of a series. A visitor may not use the handle, so the names are collected first. */
 struct files {
-    struct object_path names[64];
-    uint64_t bytes[64];
+    struct object_path after; /* the last name of the previous batch */
+    struct object_path names[BATCH_FILES];
+    uint64_t bytes[BATCH_FILES];
     size_t count;
 };
 
 static bool on_file(void *owner, const struct repository_entry *entry)
 {
     struct files *files = owner;
+    if (strcmp(entry->name, files->after.text) <= 0)
+        return true;
     memcpy(files->names[files->count].text, entry->name, strlen(entry->name) + 1);
     files->bytes[files->count++] = entry->bytes;
-    return files->count < sizeof files->names / sizeof files->names[0];
+    return files->count < BATCH_FILES;
+}
+
+typedef bool prune_file_fn(struct prune *p, void *state, const char *name, uint64_t bytes);
+
+/* Passes each file of a series to `take`, newest first. */
+static bool series_prune(struct prune *p, const char *series, prune_file_fn *take, void *state)
+{
+    struct repository *r = p->catalog->repository;
+    struct object_path dir = path_dir(&p->catalog->timeline.id, series);
+    uint64_t ceiling = UINT64_MAX;
+    struct files *files = calloc(1, sizeof *files);
+    if (files == NULL)
+        return error_set(p->error, "out of memory");
+    bool ok;
+    do {
+        files->count = 0;
+        ok = series_list(r, dir.text, &ceiling, on_file, files) == REPOSITORY_OK ||
+             error_set(p->error, "%s", repository_error(r));
+        for (size_t i = 0; i < files->count && ok; i++)
+            ok = take(p, state, files->names[i].text, files->bytes[i]);
+        files->after = files->names[BATCH_FILES - 1];
+    } while (ok && files->count == BATCH_FILES &&
+             series_key_parse(files->after.text + strlen(dir.text), &ceiling));
+    free(files);
+    return ok;
 }
 
 /* Returns the base backup with this index, or NULL if its manifest is missing or unreadable. */
@@ -229,15 +271,6 @@ struct base_scan {
     uint64_t kept;   /* its manifest is locked or unreadable, so all its files are kept */
 };
 
-static bool on_base_file(void *owner, const struct repository_entry *entry)
-{
-    struct base_scan *base_scan = owner;
-    uint64_t index;
-    if (path_parse_base_file(entry->name, &index))
-        base_scan->newest = index;
-    return true;
-}
-
 /* Names arrive in order, so a manifest precedes the other files of its base backup. */
 static bool file_is_expired(const struct prune *p, struct base_scan *base_scan, const char *name)
 {
@@ -245,108 +278,26 @@ static bool file_is_expired(const struct prune *p, struct base_scan *base_scan, 
     if (!path_parse_base_file(name, &index))
         return false;
     const struct retention_base *base = base_find(p, index);
+    base_scan->newest = max_u64(base_scan->newest, index);
     if (base == NULL && path_parse_base(name, &index))
         base_scan->kept = index;
     return index < base_scan->newest && index != base_scan->kept &&
            (base == NULL || !base->is_kept);
 }
 
-static bool base_file_remove(struct prune *p, struct base_scan *base_scan, const char *name,
-                             uint64_t bytes)
+/* Removes expired base backups, and the leftovers of unfinished uploads. */
+static bool base_file_prune(struct prune *p, void *state, const char *name, uint64_t bytes)
 {
+    struct base_scan *base_scan = state;
     uint64_t index;
     size_t locked = p->result.objects_locked;
+    if (!file_is_expired(p, base_scan, name))
+        return true;
     if (!object_remove(p, name, bytes))
         return false;
     if (p->result.objects_locked > locked && path_parse_base(name, &index))
         base_scan->kept = index;
     return true;
-}
-
-/* Removes expired base backups, and the leftovers of unfinished uploads. */
-static bool bases_remove(struct prune *p)
-{
-    struct repository *r = p->catalog->repository;
-    struct object_path dir = path_dir(&p->catalog->timeline.id, "base");
-    struct object_path after = { "" };
-    struct base_scan base_scan = { 0 };
-    struct files *files = malloc(sizeof *files);
-    if (files == NULL)
-        return error_set(p->error, "out of memory");
-    bool ok = repository_list(r, dir.text, "", on_base_file, &base_scan) == REPOSITORY_OK ||
-              error_set(p->error, "%s", repository_error(r));
-    do {
-        files->count = 0;
-        ok = ok && (repository_list(r, dir.text, after.text, on_file, files) == REPOSITORY_OK ||
-                    error_set(p->error, "%s", repository_error(r)));
-        for (size_t i = 0; i < files->count && ok; i++)
-            if (file_is_expired(p, &base_scan, files->names[i].text))
-                ok = base_file_remove(p, &base_scan, files->names[i].text, files->bytes[i]);
-        if (files->count > 0)
-            after = files->names[files->count - 1];
-    } while (ok && files->count > 0);
-    free(files);
-    return ok;
-}
-
-static int number_compare(const void *a, const void *b)
-{
-    size_t x = *(const size_t *)a, y = *(const size_t *)b;
-    return (x > y) - (x < y);
-}
-
-/* Returns the log files that may be removed, or NULL if out of memory. The newest file is always
- * kept, because the next one must continue it.
- *
- * A file appears to end where the next name starts, but names are not signed. The last readable
- * file before one that is kept is therefore checked against its own header. */
-static size_t *old_log_find(const struct prune *p, size_t *ret_count)
-{
-    const struct catalog *c = p->catalog;
-    size_t *numbers = calloc(c->segment_count + 1, sizeof *numbers);
-    bool is_at_boundary = true;
-    *ret_count = 0;
-    for (size_t next = c->segment_count; next-- > 1 && numbers != NULL;) {
-        struct path_log file = c->segments[next - 1].file;
-        bool stays = retention_keeps_log(p->bases, c->base_count, file.first_index,
-                                         c->segments[next].file.first_index - 1);
-        if (!stays && is_at_boundary) {
-            struct segment head;
-            struct error error;
-            enum fetch_err err =
-                fetch_log_header(c->repository, &c->timeline.id, file, &head, &error);
-            is_at_boundary = err != FETCH_OK;
-            stays = err == FETCH_FAILED ||
-                    (err == FETCH_OK && retention_keeps_log(p->bases, c->base_count,
-                                                            file.first_index, head.last.index));
-        }
-        is_at_boundary |= stays;
-        if (!stays)
-            numbers[(*ret_count)++] = next - 1;
-    }
-    if (numbers != NULL) /* oldest first, so that an interrupted run leaves no gap */
-        qsort(numbers, *ret_count, sizeof *numbers, number_compare);
-    return numbers;
-}
-
-static struct catalog_removed log_count(const struct catalog *c, const size_t *numbers,
-                                        size_t count)
-{
-    struct catalog_removed removed = { .files = count };
-    for (size_t i = 0; i < count; i++)
-        removed.bytes += c->segments[numbers[i]].bytes;
-    return removed;
-}
-
-/* Whether any log between base backup `number` and its predecessor is about to be removed. */
-static bool removes_log_before(const struct prune *p, size_t number)
-{
-    const struct catalog *c = p->catalog;
-    for (size_t i = 0; i < p->old_log_count; i++)
-        if (c->segments[p->old_log[i]].file.first_index <= p->bases[number].index &&
-            c->segments[p->old_log[i] + 1].file.first_index - 1 > p->bases[number - 1].index)
-            return true;
-    return false;
 }
 
 /* Decides which log files to remove, and verifies every base backup that replaces something: each
@@ -355,15 +306,19 @@ static bool replacements_verify(struct prune *p)
 {
     const struct catalog *c = p->catalog;
     struct error error;
-    p->old_log = old_log_find(p, &p->old_log_count);
-    if (p->old_log == NULL)
+    p->expired = (struct expired_log){ .catalog = c,
+                                       .bases = p->bases,
+                                       .follows_expired = calloc(c->base_count, sizeof(bool)) };
+    if (p->expired.follows_expired == NULL)
         return error_set(p->error, "out of memory");
-    bool removes_any = p->old_log_count > 0 || p->result.bases_removed > 0;
+    if (!expired_log_sweep(&p->expired, p->error))
+        return false;
+    bool removes_any = p->expired.files > 0 || p->result.bases_removed > 0;
     for (size_t i = 0; i < c->base_count && removes_any; i++) {
         bool begins_window = p->bases[i].log_kept_until == UINT64_MAX &&
                              (i == 0 || p->bases[i - 1].log_kept_until != UINT64_MAX);
-        bool follows_removed =
-            i > 0 && p->bases[i].is_kept && (!p->bases[i - 1].is_kept || removes_log_before(p, i));
+        bool follows_removed = i > 0 && p->bases[i].is_kept &&
+                               (!p->bases[i - 1].is_kept || p->expired.follows_expired[i]);
         if ((begins_window || follows_removed) &&
             !verify_base(&p->options->worker_pool, &c->bases[i], &error))
             return error_set(
@@ -378,54 +333,46 @@ static bool replacements_verify(struct prune *p)
 
 static bool log_remove(struct prune *p)
 {
-    struct catalog_removed removed = log_count(p->catalog, p->old_log, p->old_log_count);
+    p->expired.remover = &p->options->worker_pool;
     bool ok =
-        p->options->is_dry || catalog_log_remove(p->catalog, &p->options->worker_pool, p->old_log,
-                                                 p->old_log_count, &removed, p->error);
-    p->result.objects_removed += removed.files;
-    p->result.bytes_removed += removed.bytes;
-    p->result.objects_locked += removed.locked;
+        p->options->is_dry || p->expired.files == 0 || expired_log_sweep(&p->expired, p->error);
+    p->result.objects_removed += p->expired.files;
+    p->result.bytes_removed += p->expired.bytes;
+    p->result.objects_locked += p->expired.locked;
     return ok;
 }
 
-static bool on_verification(void *owner, const struct repository_entry *entry)
-{
-    uint64_t wall_ms;
-    return !path_parse_numbered(entry->name, "verifications", &wall_ms) || on_file(owner, entry);
-}
+struct verification_scan {
+    bool has_any, has_drill;
+};
 
 /* Keeps only the newest verification record and that of the newest drill, which is not empty. */
-static bool verifications_remove(struct prune *p)
+static bool verification_prune(struct prune *p, void *state, const char *name, uint64_t bytes)
 {
-    struct repository *r = p->catalog->repository;
-    struct object_path dir = path_dir(&p->catalog->timeline.id, "verifications");
-    struct files *files = malloc(sizeof *files);
-    if (files == NULL)
-        return error_set(p->error, "out of memory");
-    files->count = 0;
-    bool ok = repository_list(r, dir.text, "", on_verification, files) == REPOSITORY_OK ||
-              error_set(p->error, "%s", repository_error(r));
-    size_t drill = files->count;
-    for (size_t i = 0; i < files->count; i++)
-        drill = files->bytes[i] > 0 ? i : drill;
-    for (size_t i = 0; i + 1 < files->count && ok; i++)
-        if (i != drill)
-            ok = object_remove(p, files->names[i].text, files->bytes[i]);
-    free(files);
-    return ok;
+    struct verification_scan *scan = state;
+    uint64_t wall_ms;
+    if (!path_parse_numbered(name, "verifications", &wall_ms))
+        return true;
+    bool stays = !scan->has_any || (bytes > 0 && !scan->has_drill);
+    scan->has_any = true;
+    scan->has_drill |= bytes > 0;
+    return stays || object_remove(p, name, bytes);
 }
 
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,
                struct error *error)
 {
     struct prune p = { .options = options, .catalog = options->catalog, .error = error };
-    bool ok = order_check(&p) && incident_find(&p) && window_check(&p) && restore_points_find(&p) &&
-              retention_decide(&p) && replacements_verify(&p) && bases_remove(&p) &&
-              log_remove(&p) && verifications_remove(&p) &&
-              (options->is_dry ||
-               heartbeats_prune(p.catalog->repository, &p.catalog->timeline.id, error)) &&
-              meta_commit(&p);
-    free(p.old_log);
+    bool ok =
+        (catalog_extend_bases(p.catalog, CATALOG_ALL) || catalog_failed(&p)) && order_check(&p) &&
+        incident_find(&p) && window_check(&p) && restore_points_find(&p) && retention_decide(&p) &&
+        replacements_verify(&p) &&
+        series_prune(&p, "base", base_file_prune, &(struct base_scan){ 0 }) && log_remove(&p) &&
+        series_prune(&p, "verifications", verification_prune, &(struct verification_scan){ 0 }) &&
+        (options->is_dry ||
+         heartbeats_prune(p.catalog->repository, &p.catalog->timeline.id, error)) &&
+        meta_commit(&p);
+    free(p.expired.follows_expired);
     free(p.bases);
     free(p.restore_points);
     *ret_result = p.result;

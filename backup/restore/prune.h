@@ -2,8 +2,8 @@
  * (backup/format/retention.h).
  *
  * Nothing is removed because of another object unless that object's whole content was verified,
- * signature and body, and shown to replace it. Base backups are verified here (verify_base), and
- * segment bundles in merge.h. The signature of an encrypted body is inside the encryption, so the
+ * signature and body, and shown to replace it. Here, that is a base backup (verify_base).
+ * The signature of an encrypted body is inside the encryption, so the
  * repository's keys must be able to decrypt.
  *
  * The manifest of a base backup is removed before its files, so a concurrent restore finds either
@@ -21,7 +21,7 @@
 #include "base/error.h"
 
 struct prune_options {
-    const struct catalog *catalog;
+    struct catalog *catalog;        /* is extended as needed */
     struct worker_pool worker_pool; /* of the catalog's repository */
     struct retention_rules rules;
     uint64_t now_ms; /* local time, so that a future timestamp cannot make everything look old */

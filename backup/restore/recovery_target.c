@@ -72,6 +72,29 @@ static void fork_record(struct recovery_target *target, const struct timeline_re
     target->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
 }
 
+bool recovery_target_load(const struct recovery_target *target, struct catalog *c)
+{
+    struct catalog_horizon horizon = CATALOG_NEWEST;
+    switch (target->kind) {
+    case RECOVERY_TARGET_LATEST:
+        break;
+    case RECOVERY_TARGET_TIME:
+        horizon.wall_ms = target->wall_ms;
+        horizon.spare = TIMESTAMPS_SPARE_BASES;
+        break;
+    case RECOVERY_TARGET_REVISION:
+        horizon.revision = target->revision;
+        break;
+    case RECOVERY_TARGET_ENTRY:
+    case RECOVERY_TARGET_RESTORE_POINT:
+        horizon.index = target->index;
+        break;
+    }
+    if (target->fork_index > 0 && target->fork_index < horizon.index)
+        horizon.index = target->fork_index;
+    return catalog_extend(c, horizon);
+}
+
 static bool is_in_timeline(const struct recovery_target *target, const struct catalog *c)
 {
     return target->kind == RECOVERY_TARGET_TIME ? timestamps_timeline_has(c, target->wall_ms)
@@ -85,6 +108,8 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
     if (target->kind != RECOVERY_TARGET_LATEST &&
         strcmp(c->first_newer.parent.text, timeline_id_text(&c->timeline.id).text) == 0)
         fork_record(target, &c->first_newer);
+    if (!recovery_target_load(target, c))
+        return false;
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT)
         return true; /* on another timeline, its index would name another entry */
     while (found && !c->is_chosen && !is_in_timeline(target, c)) {
@@ -94,7 +119,8 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
             return false;
         fork_record(target, &child);
         if ((target->fork_index == 0 && !catalog_open_undone(c, &child, &is_undone)) ||
-            (!is_undone && !catalog_open_parent(c, &index, &found)))
+            (!is_undone && !catalog_open_parent(c, &index, &found)) ||
+            !recovery_target_load(target, c))
             return false;
     }
     return true;
@@ -148,8 +174,9 @@ bool recovery_target_restore_point_find(const char *name, struct catalog *c,
         return error_set(c->error,
                          "restore point %.64s is on timeline %s, which has no readable base backup",
                          name, c->timeline.id.name);
-    return found ||
-           error_set(c->error,
-                     "there is no restore point %.64s; `holdfastctl backup status` lists them",
-                     name);
+    return found ? recovery_target_load(ret_target, c)
+                 : error_set(
+                       c->error,
+                       "there is no restore point %.64s; `holdfastctl backup status` lists them",
+                       name);
 }

@@ -42,7 +42,10 @@ bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_ta
 /* Whether the target is at or after this base backup. */
 bool recovery_target_follows(const struct recovery_target *target, const struct base *base);
 
-/* Switches the catalog to the timeline that contains the target, which may be an ancestor. Sets
+/* Extends the catalog to the base backup before the target, if its timeline has one. */
+bool recovery_target_load(const struct recovery_target *target, struct catalog *c) MUST_USE;
+
+/* Likewise, but on the timeline that contains the target, which may be an ancestor. Sets
  * target->fork_index if that timeline ends in a fork. */
 bool recovery_target_timeline_find(struct recovery_target *target, struct catalog *c) MUST_USE;
 

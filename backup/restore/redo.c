@@ -29,10 +29,10 @@ static const char *extent_text(const struct catalog *c, char text[EXTENT_TEXT_BY
     if (end.revision > 0)
         snprintf(revision, sizeof revision, " to %" PRId64, end.revision);
     snprintf(text, EXTENT_TEXT_BYTES,
-             "it spans %s to %s, revisions %" PRId64
+             "it spans %s%s to %s, revisions %" PRId64
              "%s (`backup status` shows the recovery window)",
-             time_spec_format(c->bases[0].wall_ms, from), time_spec_format(end.wall_ms, to),
-             c->bases[0].revision, revision);
+             c->is_partial ? "at least " : "", time_spec_format(c->bases[0].wall_ms, from),
+             time_spec_format(end.wall_ms, to), c->bases[0].revision, revision);
     return text;
 }
 
@@ -119,6 +119,7 @@ struct reader {
     const struct redo_options *options;
     struct repository *repository;
     struct path_log file;
+    uint64_t from_index; /* earlier entries have been applied */
     bool is_used;
     struct wait wait;
     struct io_job job;
@@ -134,8 +135,13 @@ static void reader_run(struct io_job *job)
 {
     struct reader *r = LIST_ENTRY(job, struct reader, job);
     const struct catalog *c = r->options->catalog;
-    r->err = fetch_log(r->repository, &c->timeline.id, r->file, &r->segment, &r->entries, &r->size,
-                       &r->error);
+    r->err = FETCH_DAMAGED;
+    if (r->options->recovery_target.kind == RECOVERY_TARGET_TIME) /* for time_track_applied */
+        r->err = fetch_log(r->repository, &c->timeline.id, r->file, &r->segment, &r->entries,
+                           &r->size, &r->error);
+    if (r->err == FETCH_DAMAGED)
+        r->err = fetch_log_from(r->repository, &c->timeline.id, r->file, r->from_index, &r->segment,
+                                &r->entries, &r->size, &r->error);
 }
 
 static void reader_done(struct io_job *job)
@@ -438,7 +444,8 @@ static bool damaged_redo(struct redo *p, const struct reader *got)
     struct segment segment;
     uint8_t *entries;
     size_t size;
-    if (fetch_log_salvage(got->repository, timeline, got->file, &segment, &entries, &size)) {
+    if (fetch_log_salvage(got->repository, timeline, got->file, got->from_index, &segment, &entries,
+                          &size)) {
         bool ok = segment_redo(p, &segment, slice_of(entries, size));
         free(entries);
         if (!ok || p->is_over || recovery_target_is_reached(p))
@@ -474,8 +481,10 @@ static bool files_redo(struct redo *p, struct reader *readers, size_t reader_cou
     size_t first = catalog_find(c, replay_state(p->replay)->applied.index + 1);
     bool ok = true;
     first = first < c->segment_count ? first : 0;
-    for (size_t i = 0; i < reader_count; i++)
+    for (size_t i = 0; i < reader_count; i++) {
+        readers[i].from_index = replay_state(p->replay)->applied.index + 1;
         reader_begin(&readers[i], first + i);
+    }
     for (size_t at = first; at < c->segment_count && ok && !p->is_over && !p->is_stale &&
                             !recovery_target_is_reached(p);
          at++) {

@@ -26,7 +26,8 @@ struct plan {
     struct catalog_end end;  /* of the archive */
 };
 
-/* Fails for a target outside the archive, and says what the archive spans. A time after the last
+/* The catalog must reach back to the target (recovery_target_load).
+ * Fails for a target outside the archive, and says what the archive spans. A time after the last
  * change resolves to that change, because an idle cluster archives nothing. */
 bool plan_make(const struct catalog *catalog, const struct recovery_target *target,
                struct plan *ret_plan, struct error *error) MUST_USE;
@@ -54,7 +55,7 @@ enum { REDO_HANDLES_MAX = 16 };
 
 struct redo_options {
     bool with_uncommitted;   /* also apply the log tails of demoted members (tail.h) */
-    struct catalog *catalog; /* listed again if `backup prune` merges segments meanwhile */
+    struct catalog *catalog; /* listed again if the leader bundles segments meanwhile */
     /* Handles of the catalog's repository, for reading segments in parallel to hide latency. If
      * handle_count is 0, the catalog's own handle is used. */
     struct repository *const *handles;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "proto/entry.h"
 
 enum { BUNDLE_WEIGHT = 1024 };  /* in segments; a bundle has no header, so all of it is read */
@@ -33,7 +34,9 @@ struct item {
 
 static size_t weight_of(const struct catalog *c, size_t number)
 {
-    return c->segments[number].file.last_index > 0 ? BUNDLE_WEIGHT : 1;
+    const struct path_log file = c->segments[number].file;
+    return file.last_index > 0 ? min_u64(file.last_index - file.first_index, BUNDLE_WEIGHT - 1) + 1
+                               : 1;
 }
 
 static void header_read(void *owner, struct repository *r, size_t number, void *item)
@@ -125,11 +128,14 @@ static bool ancestor_scan(struct scan *s, const struct timeline_id *id,
 {
     const struct catalog *own = s->catalog;
     struct catalog c;
+    struct catalog_horizon horizon = CATALOG_NEWEST;
+    horizon.index = s->index;
+    horizon.spare = TIMESTAMPS_SPARE_BASES;
     s->catalog = &c;
     s->is_ancestor = true;
     bool ok =
         catalog_open_timeline(&c, own->repository, id, catalog_window_from(s->index), s->error) &&
-        before_scan(s, worker_pool, weight);
+        catalog_extend(&c, horizon) && before_scan(s, worker_pool, weight);
     if (ok && s->has_late_file) {
         if (c.base_count > 0 && s->before.revision < c.bases[0].revision)
             s->before.revision = c.bases[0].revision;

@@ -21,7 +21,8 @@
 #include "backup/restore/worker_pool.h"
 
 enum {
-    TIMESTAMPS_SKEW_MS = 1000,       /* the clocks of successive leaders may differ by this much */
+    TIMESTAMPS_SKEW_MS = 1000,  /* the clocks of successive leaders may differ by this much */
+    TIMESTAMPS_SPARE_BASES = 7, /* base backups before a time that are checked for a later one */
     TIMESTAMPS_SCAN_SEGMENTS = 8192, /* over two hours, at one segment per second */
 };
 

@@ -1,19 +1,9 @@
 #include "backup/restore/trust.h"
 
+#include <stdlib.h>
+
 #include "backup/format/keys.h"
-#include "backup/format/object_path.h"
-
-struct search {
-    struct timeline_id timeline;
-    bool is_found;
-};
-
-static bool on_name(void *owner, const struct repository_entry *entry)
-{
-    struct search *search = owner;
-    search->is_found = path_parse_timeline(entry->name, &search->timeline);
-    return !search->is_found;
-}
+#include "backup/format/timelines.h"
 
 static bool timeline_find_signed(struct repository *r, const struct timeline_id *timeline,
                                  bool *ret_found, struct error *error)
@@ -23,27 +13,21 @@ static bool timeline_find_signed(struct repository *r, const struct timeline_id 
     enum repository_err err =
         repository_get(r, path_timeline_object(timeline).text, 0, bytes, sizeof bytes, &got);
     if (err != REPOSITORY_OK)
-        return err == REPOSITORY_E_ABSENT || error_set(error, "%s", repository_error(r));
+        return err == REPOSITORY_E_ABSENT || err == REPOSITORY_E_COLD ||
+               error_set(error, "%s", repository_error(r));
     *ret_found = container_is_signed(slice_of(bytes, got.size));
     return true;
 }
 
 bool trust_find_signed(struct repository *r, bool *ret_found, struct error *error)
 {
-    struct object_path after = { "" };
+    struct timeline_dirs dirs;
+    bool ok = timelines_dirs_list(r, &dirs, error);
     *ret_found = false;
-    while (!*ret_found) {
-        struct search search = { .is_found = false };
-        if (repository_list(r, "", after.text, on_name, &search) != REPOSITORY_OK)
-            return error_set(error, "%s", repository_error(r));
-        if (!search.is_found)
-            return true;
-        if (!timeline_find_signed(r, &search.timeline, ret_found, error))
-            return false;
-        after = path_dir(&search.timeline, "");
-        *strrchr(after.text, '/') = '0'; /* '0' follows '/', so this skips the directory */
-    }
-    return true;
+    for (size_t i = dirs.count; ok && i-- > 0 && !*ret_found;)
+        ok = timeline_find_signed(r, &dirs.items[i], ret_found, error);
+    free(dirs.items);
+    return ok;
 }
 
 bool trust_check(struct repository *r, struct error *error)

@@ -106,9 +106,10 @@ bool archive_request_base(struct archive *a, uint64_t index)
 static void on_repository_job_end(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
-    const char *what = job == &a->ship.job     ? "the log"
-                       : job == &a->upload.job ? "a base backup"
-                                               : "the timeline records";
+    const char *what = job == &a->ship.job      ? "the log"
+                       : job == &a->upload.job  ? "a base backup"
+                       : job == &a->bundler.job ? "segment bundles"
+                                                : "the timeline records";
     if (a->is_stopped) {
         archive_on_job_end(a);
     } else if (!ok) {
@@ -144,10 +145,13 @@ struct archive *archive_open(const struct archive_options *options)
     if (!a)
         return NULL;
     a->options = *options;
+    if (options->bundle_fanout == 0)
+        a->options.bundle_fanout = MERGE_FANOUT;
     a->opened_ms = options->io->ops->wall_ms(options->io);
     chain_init(a);
     ship_init(a);
     upload_init(a);
+    archive_job_init(&a->bundler.job, a);
     drain_init(a);
     return a;
 }
@@ -161,6 +165,7 @@ void archive_turn_end(struct archive *a)
     chain_turn(a, now_ms);
     ship_turn(a, now_ms);
     upload_turn(a, now_ms);
+    bundler_turn(a, now_ms);
     slot_turn(a);
     drain_turn(a, now_ms);
     io_wake_at(a->options.io, a->wake_ms);
@@ -181,6 +186,7 @@ void archive_stop(struct archive *a)
     a->is_stopped = true;
     chain_stop(a);
     drain_stop(a);
+    repository_job_stop(&a->bundler.job);
     ship_stop(a);
     upload_stop(a);
 }
@@ -188,7 +194,7 @@ void archive_stop(struct archive *a)
 bool archive_is_idle(const struct archive *a)
 {
     return !a->chain.job.is_running && !a->ship.job.is_running && !a->upload.job.is_running &&
-           !a->upload.is_reading && !a->drain.job.is_running;
+           !a->upload.is_reading && !a->bundler.job.is_running && !a->drain.job.is_running;
 }
 
 void archive_free(struct archive *a)
@@ -197,6 +203,7 @@ void archive_free(struct archive *a)
     chain_close(a);
     ship_close(a);
     upload_close(a);
+    repository_job_close(&a->bundler.job);
     drain_close(a);
     free(a);
 }

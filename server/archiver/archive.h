@@ -24,6 +24,7 @@ struct archive_options {
     const struct archive *first;    /* of the first repository, which decides; NULL: this one */
     const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
     uint64_t base_interval_ms;      /* between base backups */
+    size_t bundle_fanout;           /* 0: MERGE_FANOUT; the simulator's is smaller */
     uint32_t heartbeat_timeout_ms;  /* backup/format/heartbeat.h */
     bool has_lease;                 /* clients wait while heartbeats fail */
     uint32_t supersedes;            /* a timeline that a new epoch may supersede; 0: none */

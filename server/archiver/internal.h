@@ -3,6 +3,7 @@
 #ifndef SERVER_ARCHIVER_INTERNAL_H
 #define SERVER_ARCHIVER_INTERNAL_H
 
+#include "backup/restore/merge.h"
 #include "base/buffer.h"
 #include "base/error.h"
 #include "server/archiver/chain.h"
@@ -138,12 +139,28 @@ struct ship {
     uint64_t waits_since_ms;  /* 0: nothing is waiting */
 };
 
+/* ---- bundler.c ---- */
+
+struct bundler {
+    struct repository_job job;
+    uint64_t term;     /* in which `merge` began */
+    uint64_t segments; /* archive_counters.segments at the last round */
+    bool has_run;      /* in this term */
+    /* Owned by the job while it runs. */
+    struct merge merge;
+    uint64_t bundle_before;
+    uint64_t remove_before;
+};
+
+void bundler_turn(struct archive *a, uint64_t now_ms);
+
 struct archive {
     struct archive_options options;
     struct archive_counters counters;
     struct chain chain;
     struct ship ship;
     struct upload upload;
+    struct bundler bundler;
     struct drain drain;
     /* The slot's target value. The replicated slot catches up as its commands commit. */
     struct replication_slot wanted;

@@ -5,7 +5,7 @@
 #include "backup/format/catalog.h"
 #include "base/number.h"
 
-enum { LOG_FILES_MAX = 1 << 18 }; /* three days of constant writes, if `backup prune` never runs */
+enum { LOG_FILES_MAX = 1 << 18 }; /* only large segments are not bundled */
 
 /* ---- the recovery window ---- */
 
@@ -37,10 +37,13 @@ static bool log_connects(const struct catalog *c, const struct base *older,
 static bool bases_list(struct repository_job *job, struct inventory_listing *l)
 {
     struct catalog c;
+    struct catalog_horizon horizon = CATALOG_NEWEST;
+    horizon.spare = INVENTORY_BASES_MAX; /* one more shows whether any are omitted */
     bool ok =
         catalog_open_timeline(&c, job->repository, &l->timeline,
-                              (struct catalog_window){ .files_max = LOG_FILES_MAX }, &job->error);
-    l->base_count = (size_t)min_u64(c.base_count, INVENTORY_ITEMS_MAX);
+                              (struct catalog_window){ UINT64_MAX, LOG_FILES_MAX }, &job->error) &&
+        catalog_extend(&c, horizon);
+    l->base_count = (size_t)min_u64(c.base_count, INVENTORY_BASES_MAX);
     l->bases_omitted = c.base_count - l->base_count;
     for (size_t i = 0; i < l->base_count; i++)
         l->bases[i] = c.bases[c.base_count - 1 - i];

@@ -17,7 +17,8 @@
 #include "server/archiver/repository_job.h"
 
 enum {
-    INVENTORY_ITEMS_MAX = 256, /* the default retention policy keeps about 60 base backups */
+    INVENTORY_ITEMS_MAX = 256,
+    INVENTORY_BASES_MAX = 64, /* the default retention policy keeps about 60 base backups */
     INVENTORY_PAUSE_MS = 30000,
 };
 
@@ -25,7 +26,7 @@ struct inventory_listing {
     struct timeline_id timeline;
     uint64_t wall_ms;                       /* when it began */
     uint64_t since_ms;                      /* the start of the recovery window; 0: unknown */
-    struct base bases[INVENTORY_ITEMS_MAX]; /* newest first */
+    struct base bases[INVENTORY_BASES_MAX]; /* newest first */
     size_t base_count;
     size_t bases_omitted;
     struct restore_point restore_points[INVENTORY_ITEMS_MAX]; /* newest first */

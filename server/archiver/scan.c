@@ -2,8 +2,12 @@
  * the log lacks. */
 
 #include "backup/format/meta.h"
+#include "backup/format/series.h"
 #include "backup/format/verification.h"
+#include "base/number.h"
 #include "server/archiver/internal.h"
+
+enum { BEYOND_MAX = 4096 }; /* an old copy of the cluster may be years behind the archive */
 
 /* The last segment that starts at or before an entry. */
 struct last_segment {
@@ -12,8 +16,10 @@ struct last_segment {
     bool has_since;
     uint64_t new_segments; /* number of segments after `since` */
     /* Of the segments after the slot: the last one that starts within the log or right after it,
-     * and the next one. 0: none. */
+     * and the earliest one that was listed beyond that. 0: none. */
     uint64_t ahead[2];
+    size_t beyond_count;
+    uint64_t ceiling;
 };
 
 static bool on_segment_name(void *owner, const struct repository_entry *entry)
@@ -23,33 +29,32 @@ static bool on_segment_name(void *owner, const struct repository_entry *entry)
     uint64_t first_index;
     if (!path_parse_segment(entry->name, &first_index))
         return true;
-    if (first_index > last->expected->slot.index) {
-        bool is_beyond = first_index - 1 > last->expected->last_index;
-        last->ahead[is_beyond] = first_index;
-        return !is_beyond;
+    if (first_index > last->expected->slot.index && first_index - 1 > last->expected->last_index) {
+        last->ahead[1] = first_index;
+        if (++last->beyond_count == BEYOND_MAX)
+            last->ceiling = max_u64(last->expected->slot.index, last->expected->last_index + 1);
+        return true;
     }
-    last->first_index = first_index;
+    if (first_index > last->expected->slot.index) {
+        last->ahead[0] = first_index;
+        last->ceiling = last->expected->slot.index;
+        return true;
+    }
+    last->first_index = max_u64(last->first_index, first_index);
     last->has_since |= first_index == since->first_index;
     last->new_segments += first_index > since->last.index;
-    return true;
+    return since->first_index > 0 ? first_index > since->first_index
+                                  : first_index > since->last.index &&
+                                        last->new_segments < last->expected->new_segments;
 }
 
-/* Lists recent names first: the segment is among them unless many were lost. */
 static bool segment_find(struct repository_job *job, const struct timeline_id *timeline,
                          const struct scan_target *expected, struct last_segment *ret_last)
 {
-    enum { LOOKBACK = 4 * LOG_READER_ENTRIES_MAX };
-    uint64_t from = expected->slot.index > LOOKBACK ? expected->slot.index - LOOKBACK : 0;
-    if (expected->since.first_index > 0 && expected->since.first_index <= from)
-        from = expected->since.first_index - 1;
-    struct object_path dir = path_dir(timeline, "log");
-    struct object_path after = path_segment(timeline, from);
-    *ret_last = (struct last_segment){ .expected = expected };
-    enum repository_err err =
-        repository_list(job->repository, dir.text, after.text, on_segment_name, ret_last);
-    if (err == REPOSITORY_OK && ret_last->first_index == 0)
-        err = repository_list(job->repository, dir.text, "", on_segment_name, ret_last);
-    return err == REPOSITORY_OK || repository_job_fail(job);
+    *ret_last = (struct last_segment){ .expected = expected, .ceiling = UINT64_MAX };
+    return series_list(job->repository, path_dir(timeline, "log").text, &ret_last->ceiling,
+                       on_segment_name, ret_last) == REPOSITORY_OK ||
+           repository_job_fail(job);
 }
 
 /* The second name may have been planted. The first is missing if the log was merged or pruned. */
@@ -85,8 +90,8 @@ static bool base_find(struct repository_job *job, const struct timeline_id *time
 /* The newest segments up to an entry: about twice as many as are uploaded between two scans. */
 enum { INHERITED_MAX = 128 };
 struct inherited {
-    uint64_t until_index;
-    uint64_t first_indexes[INHERITED_MAX]; /* a ring buffer */
+    uint64_t base_index;
+    uint64_t first_indexes[INHERITED_MAX]; /* newest first */
     size_t count;
 };
 
@@ -96,10 +101,10 @@ static bool on_inherited_name(void *owner, const struct repository_entry *entry)
     uint64_t first_index;
     if (!path_parse_segment(entry->name, &first_index))
         return true;
-    if (first_index > i->until_index)
+    if (first_index <= i->base_index)
         return false;
-    i->first_indexes[i->count++ % INHERITED_MAX] = first_index;
-    return true;
+    i->first_indexes[i->count++] = first_index;
+    return i->count < INHERITED_MAX;
 }
 
 /* The previous leader may have uploaded segments after a gap, and failed before it noticed or
@@ -110,16 +115,14 @@ static bool inherited_gap_find(struct repository_job *job, const struct timeline
 {
     if (expected->scan_count != 1 || !found->has_base || !found->is_complete)
         return true;
-    struct inherited i = { .until_index = expected->since.first_index };
-    uint64_t base_index = found->base.pos.index;
-    if (repository_list(job->repository, path_dir(timeline, "log").text,
-                        path_segment(timeline, base_index).text, on_inherited_name,
-                        &i) != REPOSITORY_OK)
+    struct inherited i = { .base_index = found->base.pos.index };
+    if (series_list(job->repository, path_dir(timeline, "log").text, &expected->since.first_index,
+                    on_inherited_name, &i) != REPOSITORY_OK)
         return repository_job_fail(job);
-    for (size_t back = 1; back < i.count && back < INHERITED_MAX && found->is_complete; back++) {
+    for (size_t back = 1; back < i.count && found->is_complete; back++) {
         struct segment head;
-        uint64_t next_index = i.first_indexes[(i.count - back) % INHERITED_MAX];
-        uint64_t first_index = i.first_indexes[(i.count - back - 1) % INHERITED_MAX];
+        uint64_t next_index = i.first_indexes[back - 1];
+        uint64_t first_index = i.first_indexes[back];
         enum fetch_err err =
             fetch_segment_header(job->repository, timeline, first_index, &head, &job->error);
         if (err != FETCH_OK) /* it may have been merged into a bundle meanwhile */

@@ -72,6 +72,7 @@ struct daemon_options {
     int64_t (*disk_space)(const char *path);    /* see disk_space.h; NULL: not measured */
     uint64_t (*old_data)(const char *data_dir); /* old_data_bytes; NULL: not measured */
     repository_open_fn *open_repository;        /* for --backup-repository */
+    size_t bundle_fanout;                       /* as in archive_options */
     promotion_request_fn *send_request;         /* sends a join query */
     staged_restore_fn *restore;                 /* for --if-empty=restore */
     standby_copy_fn *copy;                      /* rebuilds a standby's data */

@@ -90,6 +90,23 @@ static void gap_matches_add(const struct catalog *c, uint64_t index, struct arch
     match_add(cursor, (struct raft_pos){ first.term, first.index - 1 });
 }
 
+static void bundles_remember(struct archive_cursor *cursor, const struct catalog *c)
+{
+    cursor->bundle_count = 0;
+    for (size_t i = 0; i < c->segment_count && cursor->bundle_count < ARCHIVE_CURSOR_BUNDLES_MAX;
+         i++)
+        if (c->segments[i].file.last_index > 0 && !catalog_is_marked_bad(c, c->segments[i].file))
+            cursor->bundles[cursor->bundle_count++] = c->segments[i].file;
+}
+
+struct path_log archive_cursor_next(const struct archive_cursor *cursor, uint64_t index)
+{
+    for (size_t i = cursor->bundle_count; i-- > 0;)
+        if (cursor->bundles[i].first_index <= index + 1 && cursor->bundles[i].last_index > index)
+            return cursor->bundles[i];
+    return (struct path_log){ .first_index = index + 1 };
+}
+
 static enum cursor_err file_find(struct repository *r, const struct timeline_record *timeline,
                                  struct raft_pos at, struct archive_cursor *cursor,
                                  struct error *error)
@@ -113,6 +130,7 @@ static enum cursor_err file_find(struct repository *r, const struct timeline_rec
                                                           .wall_max_ms = timeline->began_ms };
     cursor->listed_index = cursor->end.last.index;
     cursor->unreadable = unreadable_find(&c);
+    bundles_remember(cursor, &c);
     bool is_at_end = cursor->listed_index < next;
     if (is_at_end && cursor->end.last.index > 0) /* a standby may be ahead of the archive */
         cursor->file.first_index = cursor->end.last.index + 1;

@@ -14,7 +14,7 @@
 #include "backup/format/fetch.h"
 #include "base/error.h"
 
-enum { ARCHIVE_CURSOR_MATCHES_MAX = 8 };
+enum { ARCHIVE_CURSOR_MATCHES_MAX = 8, ARCHIVE_CURSOR_BUNDLES_MAX = 256 };
 
 enum cursor_err {
     ARCHIVE_CURSOR_OK,
@@ -35,6 +35,9 @@ struct archive_cursor {
     uint64_t listed_index;      /* the timeline's last readable entry when it was listed */
     struct path_log unreadable; /* a listed file that may hold later entries; zero: none */
     uint64_t base_index;        /* of a change that a base backup has, but not the log; 0: none */
+    /* The next bundles in that listing. Unlike that of a segment, their names cannot be derived. */
+    struct path_log bundles[ARCHIVE_CURSOR_BUNDLES_MAX];
+    size_t bundle_count;
     /* Match points: a log that has one of these positions agrees with the archive up to it (Raft
      * §5.3), so those entries need not be read. Set after any result but ARCHIVE_CURSOR_FAILED. */
     uint32_t match_count;
@@ -54,6 +57,9 @@ enum cursor_err archive_cursor_find_to(struct repository *r, const struct timeli
                                        struct lineage own, struct raft_pos at,
                                        struct archive_cursor *ret_cursor, struct error *error)
     MUST_USE;
+
+/* Returns the file that should hold the entry after `index`, which ends a file. */
+struct path_log archive_cursor_next(const struct archive_cursor *cursor, uint64_t index);
 
 /* Call if the content of `file` is damaged. Adds its last entry as a match point, so that a standby
  * whose own log has that entry can continue after the file. */

@@ -87,7 +87,7 @@ static bool timeline_run(struct repository_job *job)
     struct catalog c = { 0 };
     u->has_timeline = timeline_choose(u, job->repository, &job->error) &&
                       catalog_open_timeline(&c, job->repository, &u->timeline.id,
-                                            catalog_window_from(u->applied_index), &job->error);
+                                            catalog_window_from(UINT64_MAX), &job->error);
     if (u->has_timeline)
         end_set(u, &c);
     catalog_done(&c);

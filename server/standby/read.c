@@ -37,7 +37,7 @@ static struct lineage_pos newest_base_find(const struct standby *s)
     char cluster[17];
     struct error ignored;
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
-    if (catalog_open_newest(&c, s->job.repository, cluster, &ignored))
+    if (catalog_open(&c, s->job.repository, cluster, "", &ignored))
         pos = initial_copy_newest_base(&c);
     catalog_done(&c);
     return pos;
@@ -51,7 +51,9 @@ static void batch_extend(struct standby *s, uint8_t **bytes, size_t *size)
     uint64_t count = min_u64(1 + s->feed_ms / BATCH_STEP_MS, BATCH_SEGMENTS_MAX);
     s->batch_ends_log = false;
     while (--count > 0 && *size < BATCH_BYTES && last->last.index < s->cursor.last_index) {
-        struct path_log file = { .first_index = last->last.index + 1 };
+        struct path_log file = archive_cursor_next(&s->cursor, last->last.index);
+        if (file.last_index > 0)
+            return;
         struct segment next;
         struct error ignored;
         uint8_t *more;
@@ -86,8 +88,8 @@ static bool segment_run(struct repository_job *job)
         s->newest_base = newest_base_find(s);
     if (s->cursor_err != ARCHIVE_CURSOR_OK)
         return false;
-    s->err = fetch_log(s->job.repository, &s->cursor.timeline, s->cursor.file,
-                       &s->pending_segment.segment, &bytes, &size, &s->job.error);
+    s->err = fetch_log_from(s->job.repository, &s->cursor.timeline, s->cursor.file, s->at.index + 1,
+                            &s->pending_segment.segment, &bytes, &size, &s->job.error);
     if (s->err == FETCH_ABSENT) /* so that no segment waits for it */
         silence_read(&s->silence, s->job.repository, &s->cursor.target.id);
     if (s->err == FETCH_DAMAGED)
@@ -379,9 +381,9 @@ static void segment_done(struct repository_job *job, bool ok)
         pending_segment_drop(&s->pending_segment);
         standby_fail(s, s->job.error.message);
     } else {
-        s->needs_rescan = s->cursor.file.last_index > 0; /* another bundle may follow */
-        s->cursor.end = s->pending_segment.segment;      /* until a later one is found */
-        s->cursor.file = (struct path_log){ .first_index = s->cursor.end.last.index + 1 };
+        s->needs_rescan = false;
+        s->cursor.end = s->pending_segment.segment; /* until a later one is found */
+        s->cursor.file = archive_cursor_next(&s->cursor, s->cursor.end.last.index);
         s->empty_polls = 0;
         silence_on_write(&s->silence, now_ms);
         read_error_clear(s);

@@ -104,7 +104,8 @@ static enum fetch_err file_read(struct remainder *m, struct repository *r,
     uint8_t *bytes;
     size_t size;
     struct archive_cursor *c = &m->cursor;
-    enum fetch_err err = fetch_log(r, &c->timeline, c->file, &p->segment, &bytes, &size, error);
+    enum fetch_err err = fetch_log_from(r, &c->timeline, c->file, m->at.index + 1, &p->segment,
+                                        &bytes, &size, error);
     if (err != FETCH_OK)
         return err;
     bool is_filled = pending_segment_fill(p, slice_of(bytes, size), c->last_index);
@@ -112,7 +113,7 @@ static enum fetch_err file_read(struct remainder *m, struct repository *r,
     if (!is_filled)
         return FAIL(error, FETCH_FAILED, "out of memory");
     m->at = p->entries[p->entry_count - 1].pos;
-    c->file = (struct path_log){ .first_index = m->at.index + 1 };
+    c->file = archive_cursor_next(c, m->at.index);
     m->is_located = m->at.index < c->last_index;
     return FETCH_OK;
 }
@@ -138,7 +139,7 @@ enum remainder_err remainder_read(struct remainder *m, struct repository *r,
     if (located != REMAINDER_OK)
         return located;
     enum fetch_err err = file_read(m, r, p, error);
-    /* An absent file was only just listed, so `backup prune` may have bundled it. */
+    /* An absent file was only just listed, so the leader may have bundled it. */
     return err == FETCH_OK        ? REMAINDER_OK
            : err == FETCH_DAMAGED ? REMAINDER_UNUSABLE
                                   : REMAINDER_FAILED;

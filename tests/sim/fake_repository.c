@@ -13,9 +13,9 @@
 #include "backup/restore/redo.h"
 #include "base/assert.h"
 #include "base/number.h"
-#include "rpc/loop/loop.h"
 #include "server/archiver/internal.h"
 #include "tests/sim/host.h"
+#include "tests/support/object_name.h"
 
 enum {
     PERIOD_US = 3000000,  /* outages last for whole periods of this length */
@@ -124,7 +124,8 @@ static enum fake_repository_fault trap_check(struct fake_repository *v, const st
 {
     struct trap *t = &v->trap;
     if (!host || t->fault == FAKE_REPOSITORY_HEALTHY || t->victim ||
-        ((t->hits == 0 || t->fault == FAKE_REPOSITORY_FILTERED) && !strstr(name, t->part)))
+        ((t->hits == 0 || t->fault == FAKE_REPOSITORY_FILTERED) &&
+         !strstr(path_without_key(name).text, t->part)))
         return FAKE_REPOSITORY_HEALTHY;
     t->hits++;
     if (t->fault == FAKE_REPOSITORY_SLOW)
@@ -517,13 +518,26 @@ uint64_t fake_repository_delay_take(struct fake_repository *v)
     return us;
 }
 
+static int chronological_compare(const void *a, const void *b)
+{
+    return strcmp(path_without_key(*(const char *const *)a).text,
+                  path_without_key(*(const char *const *)b).text);
+}
+
 struct object_path fake_repository_name(const struct fake_repository *v, const char *part,
                                         size_t skipped)
 {
     struct object_path name = { "" };
-    for (size_t i = v->count; i > 0 && name.text[0] == '\0'; i--)
-        if (strstr(v->objects[i - 1].name, part) && skipped-- == 0)
-            memcpy(name.text, v->objects[i - 1].name, sizeof name.text);
+    const char **matches = calloc(v->count + 1, sizeof *matches);
+    size_t count = 0;
+    ASSERT(matches != NULL);
+    for (size_t i = 0; i < v->count; i++)
+        if (strstr(path_without_key(v->objects[i].name).text, part))
+            matches[count++] = v->objects[i].name;
+    qsort(matches, count, sizeof *matches, chronological_compare);
+    if (skipped < count)
+        snprintf(name.text, sizeof name.text, "%s", matches[count - 1 - skipped]);
+    free(matches);
     return name;
 }
 
@@ -611,26 +625,33 @@ bool fake_repository_is_caught_up(const struct sim *sim)
     return slot && slot->base_index > 0 && slot->index >= node_log_progress(leader).index;
 }
 
-/* Bundles segments as `backup prune` does, until a fault interrupts it. */
+/* The newest segments stay as they are. */
+static bool log_merge(const struct catalog *c)
+{
+    if (c->segment_count <= MERGED_SEGMENTS)
+        return true;
+    struct merge merge = merge_begin(&c->timeline.id, 1, MERGED_SEGMENTS);
+    uint64_t before = c->segments[c->segment_count - MERGED_SEGMENTS].file.first_index;
+    if (!merge_run(&merge, c->repository, before, before, c->error))
+        return false;
+    merge.removable_index = before;
+    return merge_run(&merge, c->repository, before, before, c->error);
+}
+
+/* Acts as a second writer, which removes the copies at once, until a fault interrupts it. */
 void fake_repository_merge(struct fake_repository *v)
 {
     struct error error;
     struct catalog catalog;
-    struct merge_result result;
     if (!v || v->sim->now_us < v->merge_us)
         return;
     v->merge_us = v->sim->now_us + MERGE_US;
-    struct loop *loop = fake_repository_loop_open();
     struct repository *repository = fake_repository_operator_open(v);
-    const struct merge_options options = { .catalog = &catalog,
-                                           .worker_pool = { loop, &repository, 1 },
-                                           .segments_max = MERGED_SEGMENTS };
-    bool ok =
-        catalog_open(&catalog, repository, "", "", &error) && merge_run(&options, &result, &error);
+    bool ok = catalog_open(&catalog, repository, "", "", &error) &&
+              catalog_extend(&catalog, CATALOG_ALL) && log_merge(&catalog);
     if (!ok && v->is_healthy)
         sim_fail(v->sim, "archive: could not bundle segments: %s", error.message);
     catalog_done(&catalog);
-    loop_close(loop);
     repository_close(repository);
 }
 

@@ -73,7 +73,7 @@ uint64_t fake_repository_races(
 uint64_t fake_repository_delay_take(struct fake_repository *fake_repository);
 
 /* Returns the last name that contains `part`, after skipping `skipped` matches, or "" if there is
- * none. */
+ * none. Here and in traps, names are matched and ordered without their sort keys. */
 struct object_path fake_repository_name(const struct fake_repository *fake_repository,
                                         const char *part, size_t skipped);
 size_t fake_repository_objects(const struct fake_repository *fake_repository);

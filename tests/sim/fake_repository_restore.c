@@ -74,6 +74,7 @@ static struct fake_repository_restored restore(struct sim *sim, const char *time
     struct redo_result result;
     ASSERT(mkdir("restored", 0700) == 0);
     if (catalog_open(&catalog, repository, "", timeline, &error) &&
+        recovery_target_load(&recovery_target, &catalog) &&
         plan_make(&catalog, &recovery_target, &plan, &error))
         plan_warn(&catalog, &plan, message_add, &r);
     const struct replay_options options = {

@@ -9,6 +9,7 @@
 #include "proto/entry.h"
 #include "storage/snapshot/format.h"
 #include "tests/support/loop_fixture.h"
+#include "tests/support/object_name.h"
 
 enum { ENTRIES_MAX = 64, ENTRY_BYTES = 64 };
 
@@ -115,32 +116,46 @@ struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
     return base;
 }
 
+enum { NAMES_MAX = 256 };
+
 struct names {
-    char text[4096];
-    size_t prefix_bytes;
+    struct object_path items[NAMES_MAX];
+    size_t count;
 };
 
 static bool on_name(void *owner, const struct repository_entry *entry)
 {
     struct names *names = owner;
-    size_t at = strlen(names->text);
-    const char *name = entry->name + names->prefix_bytes;
-    name += strspn(name, "0");
-    snprintf(names->text + at, sizeof names->text - at, "%s ", name);
+    cr_assert_lt(names->count, NAMES_MAX);
+    names->items[names->count++] = path_without_key(entry->name);
     return true;
+}
+
+static int name_compare(const void *a, const void *b)
+{
+    return strcmp(a, b);
 }
 
 const char *archive_rig_names(const struct archive_rig *rig, const char *dir)
 {
     static struct names names;
+    static char text[4096];
+    struct buffer all = buffer_text(text, sizeof text);
     struct object_path prefix = path_dir(&rig->timeline, dir);
-    names = (struct names){ .prefix_bytes = strlen(prefix.text) };
+    names.count = 0;
     cr_assert_eq(repository_list(rig->repository, prefix.text, "", on_name, &names), REPOSITORY_OK);
-    return names.text;
+    qsort(names.items, names.count, sizeof *names.items, name_compare);
+    for (size_t i = 0; i < names.count; i++) {
+        const char *name = names.items[i].text + strlen(prefix.text);
+        buffer_add_format(&all, "%s ", name + strspn(name, "0"));
+    }
+    return text;
 }
 
 void archive_rig_catalog(struct archive_rig *rig, struct catalog *ret_catalog)
 {
     static struct error error;
-    cr_assert(catalog_open(ret_catalog, rig->repository, "", "", &error), "%s", error.message);
+    cr_assert(catalog_open(ret_catalog, rig->repository, "", "", &error) &&
+                  catalog_extend(ret_catalog, CATALOG_ALL),
+              "%s", error.message);
 }

@@ -35,8 +35,9 @@ void archive_rig_log(struct archive_rig *rig, size_t entries, uint64_t wall_ms);
 /* Adds an empty base backup at the end of the log. */
 struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms);
 
-/* Lists the objects under `dir` of the current timeline, relative to it and without leading
- * zeros. Each name is followed by a space. The result is valid until the next call. */
+/* Lists the objects under `dir` of the current timeline, relative to it and without sort keys
+ * and leading zeros, oldest first. Each name is followed by a space. The result is valid until the
+ * next call. */
 const char *archive_rig_names(const struct archive_rig *rig, const char *dir);
 
 void archive_rig_catalog(struct archive_rig *rig, struct catalog *ret_catalog);

@@ -63,7 +63,7 @@ function timeline(b, view, redraw) {
       command(`holdfastctl restore --prefix PREFIX --time "${target}"`)]);
 }
 
-const omitted = (count) => count > 0 && h("p", { class: "quiet" }, `Older ones that are not shown: ${number(count)}.`);
+const omitted = (count) => count > 0 && h("p", { class: "quiet" }, "Older ones are not shown.");
 
 function pointTable({ points, pointsOmitted, error }) {
   if (points.length === 0 && error) return undefined;

@@ -7,7 +7,6 @@
 #include "backup/format/timelines.h"
 #include "backup/restore/directory.h"
 #include "backup/restore/fallback.h"
-#include "backup/restore/merge.h"
 #include "backup/restore/prune.h"
 #include "rpc/loop/loop.h"
 #include "server/daemon/staged_restore.h"
@@ -17,7 +16,6 @@
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 
-enum { ARENA_BYTES = 1 << 20, MERGED_SEGMENTS = 4 };
 
 struct source {
     struct world *world;
@@ -245,7 +243,6 @@ void archive_prune(struct world *w, uint64_t window_ms)
 {
     struct source s = { .world = w };
     struct prune_result result = { .objects_removed = 0 };
-    struct merge_result merged;
     struct io *io = sim_host_io(&w->sim->hosts[w->host_count]);
     bool ok = source_open(&s);
     const struct worker_pool pool = { s.loop, &s.repository, 1 };
@@ -254,10 +251,7 @@ void archive_prune(struct world *w, uint64_t window_ms)
                                          .rules.window_ms = window_ms,
                                          .now_ms = io->ops->wall_ms(io),
                                          .is_forced = true };
-    const struct merge_options merge = { .catalog = &s.catalog,
-                                         .worker_pool = pool,
-                                         .segments_max = MERGED_SEGMENTS };
-    ok = ok && prune_run(&prune, &result, &s.error) && merge_run(&merge, &merged, &s.error);
+    ok = ok && prune_run(&prune, &result, &s.error);
     source_close(&s);
     w->oracle.is_pruned |= result.bases_removed > 0;
     sim_trace_line(w->sim, "prune: %zu files removed%s%s", result.objects_removed, ok ? "" : ": ",

@@ -187,7 +187,8 @@ static bool run(struct source *s, struct output *o, struct ctl_error *ret_error)
                       .shows_secrets = ctl_flag_bool(&ctl->args, &change_secrets_flag) };
     if (!targets_read(s, &from, &to, ret_error))
         return false;
-    if (!plan_make(&s->catalog, &from, &plan, &s->error) ||
+    if (!recovery_target_load(&from, &s->catalog) || !recovery_target_load(&to, &s->catalog) ||
+        !plan_make(&s->catalog, &from, &plan, &s->error) ||
         !plan_make(&s->catalog, &to, &last, &s->error) ||
         !plan_check_timeline(&s->catalog, &to, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);

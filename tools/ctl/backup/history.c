@@ -112,6 +112,8 @@ static bool base_rewind(struct source *s, const struct recovery_target *since, s
 static bool timeline_gather(struct history *h, struct source *s,
                             const struct recovery_target *since, struct ctl_error *ret_error)
 {
+    if (!recovery_target_load(since, &s->catalog))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     const struct base *base = &s->catalog.bases[0];
     const struct recovery_target first = { .kind = RECOVERY_TARGET_ENTRY,
                                            .index = base->pos.index };

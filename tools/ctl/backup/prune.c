@@ -1,10 +1,8 @@
-/* backup prune: removes the files that the retention policy no longer needs, and packs log segments
- * into segment bundles. */
+/* backup prune: removes the files that the retention policy no longer needs. */
 #include "backup/restore/prune.h"
 
 #include <sys/time.h>
 
-#include "backup/restore/merge.h"
 #include "base/number.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
@@ -59,17 +57,6 @@ static bool prune(struct source *s, const struct retention_rules *rules,
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
-static bool merge(struct source *s, struct merge_result *ret_result, struct ctl_error *ret_error)
-{
-    const struct merge_options options = { .catalog = &s->catalog,
-                                           .worker_pool = source_worker_pool(s),
-                                           .segments_max = MERGE_SEGMENTS };
-    *ret_result = (struct merge_result){ .files = 0 };
-    return ctl_flag_bool(&s->ctl->args, &dry_run_flag) ||
-           merge_run(&options, ret_result, &s->error) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
-}
-
 static void result_print(struct output *o, const struct prune_result *result)
 {
     char size[NUMBER_SIZE_TEXT_BYTES], since[TIME_SPEC_TEXT_BYTES];
@@ -103,18 +90,11 @@ static enum ctl_exit backup_prune_run(struct ctl *ctl)
     struct source s = { 0 };
     struct retention_rules rules;
     struct prune_result result = { .is_held = false };
-    struct merge_result merged = { .files = 0 };
     struct output o = output_begin(ctl);
     bool ok = rules_read(ctl, &rules, &error) && source_open(&s, ctl, &error) &&
               prune(&s, &rules, &result, &error);
     if (ok)
         result_print(&o, &result);
-    ok = ok && merge(&s, &merged, &error);
-    if (merged.files > 0)
-        output_line(&o, "Merged    %zu log segments into %zu bundles\n", merged.segments,
-                    merged.files);
-    output_uint(&o, "segments_merged", merged.segments);
-    output_uint(&o, "bundles_created", merged.files);
     source_close(&s);
     return output_end(&o, ok ? NULL : &error);
 }
@@ -126,7 +106,7 @@ const struct ctl_command ctl_backup_prune_command = {
     .details =
         "Keeps everything needed for point-in-time recovery within --window, the last base\n"
         "backup of each of the most recent --days, --weeks and --months, all restore points,\n"
-        "and always the newest base backup. Packs each hour of log segments into one bundle.",
+        "and always the newest base backup.",
     .examples =
         "holdfastctl backup prune --repository s3://bucket/prefix --keys recovery.key --dry-run",
     .has_json = true,

@@ -68,6 +68,11 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
            fail(s, ret_error);
 }
 
+bool source_extend(struct source *s, struct catalog_horizon horizon, struct ctl_error *ret_error)
+{
+    return catalog_extend(&s->catalog, horizon) || fail(s, ret_error);
+}
+
 static void fallback_warn(struct source *s)
 {
     if (error_is_set(&s->catalog.fallback))
@@ -94,7 +99,8 @@ static int64_t revision_at(struct source *s, uint64_t index)
     struct plan plan;
     struct replay *replay;
     struct ctl_error error;
-    if (!plan_make(&s->catalog, &recovery_target, &plan, &s->error) ||
+    if (!recovery_target_load(&recovery_target, &s->catalog) ||
+        !plan_make(&s->catalog, &recovery_target, &plan, &s->error) ||
         !source_replay(s, &plan, NULL, NULL, &replay, &error))
         return 0;
     int64_t revision = replay_state(replay)->revision;

@@ -55,6 +55,9 @@ uint64_t source_now_ms(void); /* wall clock */
  * Warns if the backup cannot be authenticated (backup/restore/trust.h). The caller must call
  * source_close even on failure. */
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error) MUST_USE;
+/* The catalog begins with only the newest base backup; see catalog_extend. */
+bool source_extend(struct source *s, struct catalog_horizon horizon, struct ctl_error *ret_error)
+    MUST_USE;
 void source_close(struct source *s);
 
 /* Switches to the parent timeline. *ret_index is the last entry that both timelines share.

@@ -138,7 +138,7 @@ static enum ctl_exit backup_status_run(struct ctl *ctl)
     struct source s = { 0 };
     size_t problems = 0;
     struct output o = output_begin(ctl);
-    bool ok = source_open(&s, ctl, &error);
+    bool ok = source_open(&s, ctl, &error) && source_extend(&s, CATALOG_ALL, &error);
     if (ok) {
         totals_print(&s, &o);
         object_lock_print(s.repository, &o);

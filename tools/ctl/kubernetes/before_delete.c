@@ -91,6 +91,17 @@ static bool base_search(struct source *s, struct search *search, const struct pl
     return ok;
 }
 
+/* Adds older base backups once the search has reached the oldest, and adjusts its position. */
+static bool bases_refill(struct source *s, size_t *position, struct ctl_error *ret_error)
+{
+    size_t count = s->catalog.base_count;
+    struct catalog_horizon horizon = CATALOG_NEWEST;
+    horizon.spare = 2 * count + 30;
+    bool ok = *position > 1 || source_extend(s, horizon, ret_error);
+    *position += s->catalog.base_count - count;
+    return ok;
+}
+
 /* Replays the log after each base backup of the timeline, newest first, until a deletion is
  * found. */
 static bool timeline_search(struct source *s, struct search *search, struct recovery_target until,
@@ -98,6 +109,8 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
 {
     const struct catalog *c = &s->catalog;
     for (size_t i = c->base_count; i > 0 && search->revision == 0; i--) {
+        if (!bases_refill(s, &i, ret_error))
+            return false;
         if (!recovery_target_follows(&until, &c->bases[i - 1]))
             continue; /* taken after the child timeline branched off */
         const struct plan plan = { .recovery_target = until, .base = &c->bases[i - 1] };

@@ -208,11 +208,13 @@ static bool start_find(struct source *s, uint64_t since_ms, int64_t first_revisi
                        struct plan *ret_plan, struct ctl_error *ret_error)
 {
     const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
-    const struct base *oldest = &s->catalog.bases[0];
     struct recovery_target start = { .kind = RECOVERY_TARGET_REVISION,
                                      .revision = first_revision - 1 };
     if (since_ms != 0)
         start = target_at(since_ms - 1);
+    if (!recovery_target_load(&start, &s->catalog))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    const struct base *oldest = &s->catalog.bases[0];
     if (!recovery_target_follows(&start, oldest) && oldest->revision > 1)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "the current timeline begins only at revision %" PRId64

@@ -100,7 +100,7 @@ Test(timelines, readers_do_not_skip_a_file_that_is_not_the_record_of_its_number)
         const struct timeline_head head = head_read();
         cr_assert(head.current.number == 2 && head.number_max == 3);
         cr_assert_not(catalog_open(&c, rig.repository, "", "", &error));
-        cr_assert(strstr(error.message, "timelines/00000003"), "%s", error.message);
+        cr_assert(strstr(error.message, "timelines/99999996-00000003"), "%s", error.message);
         catalog_done(&c);
     }
     cr_assert(catalog_open(&c, rig.repository, "", "1", &error));

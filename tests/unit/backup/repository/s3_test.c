@@ -129,7 +129,9 @@ static bool on_entry(void *owner, const struct repository_entry *entry)
 Test(repository_s3, follows_a_paginated_listing)
 {
     static const struct http_step steps[] = {
-        { .expected = { "GET /bucket/?list-type=2&prefix=a%2Fb%2Fc&start-after=a%2Fb%2Fc1 HTTP" },
+        { .expected = { "GET "
+                        "/bucket/?list-type=2&max-keys=200&prefix=a%2Fb%2Fc&start-after=a%2Fb%2Fc1 "
+                        "HTTP" },
           .response = "200 OK",
           .body = "<L><IsTruncated>true</IsTruncated><Contents><Key>a/b/c2</Key><Size>5</Size></"
                   "Contents>"

@@ -15,7 +15,7 @@
 
 #define DAY_MS ((uint64_t)24 * 60 * 60 * 1000)
 
-enum { FILE_SEGMENTS = 4, SEGMENTS = 15, ENTRIES = 3 };
+enum { FANOUT = 4, SEGMENTS = 23, ENTRIES = 3 };
 
 static struct archive_rig rig;
 
@@ -66,13 +66,15 @@ static void changes_allow(int count)
 
 /* ---- merging ---- */
 
-static bool merge(struct catalog *catalog, struct merge_result *ret_result)
+/* The first round bundles, and the second removes copies. */
+static bool merge(int rounds)
 {
     struct error error;
-    const struct merge_options options = { .catalog = catalog,
-                                           .worker_pool = rig.worker_pool,
-                                           .segments_max = FILE_SEGMENTS };
-    return merge_run(&options, ret_result, &error);
+    struct merge m = merge_begin(&rig.timeline, 1, FANOUT);
+    while (rounds-- > 0)
+        if (!merge_run(&m, rig.repository, rig.index, rig.index, &error))
+            return false;
+    return true;
 }
 
 static void on_problem(void *owner, const char *text)
@@ -103,67 +105,106 @@ static void log_expect(struct catalog *catalog, const char *when)
     cr_assert_eq(catalog->last.checksum, rig.checksum, "%s", when);
 }
 
-static void merged_expect(void)
-{
-    cr_assert_str_eq(archive_rig_names(&rig, "bundles"),
-                     "1-00000000000000000010.tar 11-00000000000000000022.tar ");
-    cr_assert_str_eq(archive_rig_names(&rig, "log"),
-                     "23.seg 26.seg 29.seg 32.seg 35.seg 38.seg 41.seg ");
-}
-
-Test(merge, the_newest_segments_are_not_bundled)
+static void current_log_expect(const char *when)
 {
     struct catalog catalog;
-    struct merge_result result;
     archive_rig_catalog(&rig, &catalog);
-    cr_assert(merge(&catalog, &result));
-    cr_assert_eq(result.files, 2);
-    cr_assert_eq(result.segments, 8);
-    merged_expect();
-    cr_assert(merge(&catalog, &result));
-    cr_assert_eq(result.files, 0);
-    log_expect(&catalog, "at the end");
+    log_expect(&catalog, when);
     catalog_done(&catalog);
 }
 
-/* The next run finishes the work. */
+static size_t segment_count(void)
+{
+    size_t count = 0;
+    for (const char *at = archive_rig_names(&rig, "log"); (at = strstr(at, ".seg")); at++)
+        count++;
+    return count;
+}
+
+static void file_truncate(struct path_log file, off_t size)
+{
+    char path[1024];
+    snprintf(path, sizeof path, "%s/%s", rig.root, path_log(&rig.timeline, file).text);
+    cr_assert_eq(truncate(path, size), 0);
+}
+
+Test(merge, copies_are_removed_only_in_a_later_round)
+{
+    cr_assert(merge(1));
+    cr_assert_eq(segment_count(), SEGMENTS);
+    current_log_expect("with all copies");
+}
+
+Test(merge, two_levels_leave_one_copy_of_the_older_log)
+{
+    cr_assert(merge(2));
+    cr_assert_str_eq(archive_rig_names(&rig, "bundles"),
+                     "1-00000000000000000046.tar 47-00000000000000000058.tar ");
+    cr_assert_str_eq(archive_rig_names(&rig, "log"),
+                     "47.seg 50.seg 53.seg 56.seg 59.seg 62.seg 65.seg ");
+    current_log_expect("at the end");
+}
+
+Test(merge, segments_that_the_leader_still_checks_are_kept)
+{
+    struct error error;
+    struct merge m = merge_begin(&rig.timeline, 1, FANOUT);
+    for (int i = 0; i < 3; i++)
+        cr_assert(merge_run(&m, rig.repository, rig.index, 44, &error));
+    cr_assert_eq(segment_count(), SEGMENTS);
+    cr_assert(merge_run(&m, rig.repository, rig.index, 47, &error));
+    cr_assert_eq(segment_count(), SEGMENTS - FANOUT * FANOUT);
+}
+
 Test(merge, slow_an_interrupted_run_leaves_a_complete_log)
 {
     bool is_done = false;
     for (int changes = 0; !is_done; changes++) {
         char when[64];
         struct catalog catalog;
-        struct merge_result result;
         snprintf(when, sizeof when, "after %d changes", changes);
         archive_rig_catalog(&rig, &catalog);
         changes_allow(changes);
-        is_done = merge(&catalog, &result);
+        is_done = merge(2);
         log_expect(&catalog, when); /* the stale catalog of a concurrent reader */
         catalog_done(&catalog);
-        archive_rig_catalog(&rig, &catalog);
-        log_expect(&catalog, when);
+        current_log_expect(when);
         changes_allow(99);
-        cr_assert(merge(&catalog, &result), "%s", when);
-        catalog_done(&catalog);
-        merged_expect();
+        cr_assert(merge(2), "%s", when);
+        cr_assert_not_null(
+            strstr(archive_rig_names(&rig, "bundles"), "1-00000000000000000046.tar"));
+        current_log_expect(when);
         teardown();
         setup();
     }
 }
 
-/* A bundle that does not match the segments must not replace them. */
+static int refusals;
+
+static enum repository_err denied_remove(struct repository *r, const char *name)
+{
+    refusals++;
+    return repository_fail(r, REPOSITORY_E_DENIED, "cannot remove %s", name);
+}
+
+Test(merge, a_refused_removal_is_not_repeated)
+{
+    changes_allow(99);
+    faulty.remove = denied_remove;
+    for (int i = 0; i < FANOUT * FANOUT; i++)
+        archive_rig_log(&rig, ENTRIES, DAY_MS + 1000);
+    cr_assert(merge(4));
+    cr_assert_eq(refusals, 1);
+}
+
 Test(merge, a_damaged_bundle_replaces_nothing)
 {
-    struct catalog catalog;
-    struct merge_result result;
     const struct path_log log = { 1, 10 };
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert_eq(repository_put(rig.repository, path_log(&rig.timeline, log).text,
-                                REPOSITORY_IF_ABSENT, slice_of_text("nothing")),
+    cr_assert_eq(repository_create(rig.repository, path_log(&rig.timeline, log).text,
+                                   slice_of_text("nothing")),
                  REPOSITORY_OK);
-    cr_assert_not(merge(&catalog, &result));
-    cr_assert_eq(strncmp(archive_rig_names(&rig, "log"), "1.seg 2.seg 5.seg 8.seg 11.seg ", 31), 0);
-    catalog_done(&catalog);
+    cr_assert(merge(2));
+    cr_assert_eq(strncmp(archive_rig_names(&rig, "log"), "1.seg 2.seg 5.seg 8.seg ", 24), 0);
 }
 
 static void on_counted_problem(void *owner, const char *text)
@@ -172,22 +213,16 @@ static void on_counted_problem(void *owner, const char *text)
     (*(int *)owner)++;
 }
 
-/* A run was interrupted before it removed the segments that it had bundled. */
-Test(merge, leftover_segments_substitute_for_a_damaged_bundle)
+Test(merge, smaller_copies_substitute_for_damaged_bundles)
 {
-    char path[1024];
     struct error error;
     int problems = 0;
     struct catalog catalog;
-    struct merge_result merged;
     struct verify_result result;
+    cr_assert(merge(1));
+    file_truncate((struct path_log){ 1, 46 }, 700);
+    file_truncate((struct path_log){ 11, 22 }, 700);
     archive_rig_catalog(&rig, &catalog);
-    changes_allow(1);
-    cr_assert_not(merge(&catalog, &merged));
-    changes_allow(99);
-    snprintf(path, sizeof path, "%s/%s", rig.root,
-             path_log(&rig.timeline, (struct path_log){ 1, 10 }).text);
-    cr_assert_eq(truncate(path, 700), 0);
     const struct verify_options options = { .catalog = &catalog,
                                             .worker_pool = rig.worker_pool,
                                             .sample = { .days = 1 },
@@ -195,15 +230,13 @@ Test(merge, leftover_segments_substitute_for_a_damaged_bundle)
                                             .problem = on_counted_problem,
                                             .progress = on_progress,
                                             .owner = &problems };
-    cr_assert(catalog_log_list(&catalog));
     cr_assert(verify_run(&options, &result, &error), "%s", error.message);
-    cr_assert_eq(problems, 1);
+    cr_assert_geq(problems, 1);
     cr_assert_eq(result.since_ms, DAY_MS);
     cr_assert_eq(catalog_end(&catalog).index, rig.index);
     catalog_done(&catalog);
 }
 
-/* Fails reads of the first segment transiently, while concurrent reads of the others succeed. */
 static enum repository_err faulty_get(struct repository *r, const char *name, uint64_t offset,
                                       uint8_t *to, size_t size, struct repository_got *ret_got)
 {
@@ -214,43 +247,26 @@ static enum repository_err faulty_get(struct repository *r, const char *name, ui
 
 Test(merge, a_segment_that_could_not_be_read_is_kept)
 {
-    struct repository *handles[FILE_SEGMENTS] = { rig.handles[0], rig.handles[1] };
-    char url[128], path[1024];
-    struct error error;
-    struct catalog catalog;
-    struct merge_result result;
-    snprintf(url, sizeof url, "file://%s", rig.root);
-    snprintf(path, sizeof path, "%s/%s", rig.root, path_segment(&rig.timeline, 8).text);
-    cr_assert_eq(truncate(path, 0), 0); /* the bundle ends before this segment */
-    archive_rig_catalog(&rig, &catalog);
-    for (size_t i = 2; i < FILE_SEGMENTS; i++)
-        cr_assert_eq(repository_open(&handles[i], url, &error), REPOSITORY_OK);
-    faulty = repository_file_kind;
+    changes_allow(99);
     faulty.get = faulty_get;
-    for (size_t i = 0; i < FILE_SEGMENTS; i++)
-        handles[i]->kind = &faulty;
-    rig.worker_pool.handles = handles;
-    rig.worker_pool.handle_count = FILE_SEGMENTS;
-    bool is_done = merge(&catalog, &result);
-    cr_assert_eq(strncmp(archive_rig_names(&rig, "log"), "1.seg 2.seg 5.seg 8.seg ", 24), 0, "%s",
-                 archive_rig_names(&rig, "log"));
-    cr_assert_not(is_done);
-    catalog_done(&catalog);
-    for (size_t i = 2; i < FILE_SEGMENTS; i++)
-        repository_close(handles[i]);
+    cr_assert_not(merge(2));
+    cr_assert_eq(segment_count(), SEGMENTS);
 }
 
-/* This happens when `backup prune` runs concurrently with a restore. */
+Test(merge, a_damaged_segment_does_not_stop_the_bundling)
+{
+    file_truncate((struct path_log){ 8, 0 }, 0);
+    cr_assert(merge(2));
+    cr_assert_str_eq(archive_rig_names(&rig, "log"), "8.seg 59.seg 62.seg 65.seg ");
+}
+
 Test(merge, a_reader_finds_segments_that_were_merged_concurrently)
 {
-    struct catalog before, catalog;
-    struct merge_result result;
+    struct catalog before;
     archive_rig_catalog(&rig, &before);
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert(merge(&catalog, &result));
+    cr_assert(merge(2));
     log_expect(&before, "with the stale listing");
     catalog_done(&before);
-    catalog_done(&catalog);
 }
 
 /* Plants a bundle with copies of the segments from `first` to `last`, which requires no key. */
@@ -279,39 +295,43 @@ static void bundle_plant(uint64_t first, uint64_t last, bool corrupts_first_body
 
 Test(merge, a_bundle_with_valid_headers_and_a_damaged_body_replaces_nothing)
 {
-    struct catalog catalog;
-    struct merge_result result;
     bundle_plant(2, 10, true);
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(merge(&catalog, &result));
+    cr_assert(merge(2));
     cr_assert_not_null(strstr(archive_rig_names(&rig, "log"), "1.seg 2.seg 5.seg 8.seg "));
-    catalog_done(&catalog);
+}
+
+/* Members cannot tell which of the two decrypts. */
+Test(merge, a_valid_bundle_that_differs_from_a_segment_replaces_nothing)
+{
+    struct error error;
+    struct merge m = merge_begin(&rig.timeline, 1, FANOUT);
+    cr_assert(merge_run(&m, rig.repository, rig.index, rig.index, &error));
+    file_truncate((struct path_log){ 20, 0 }, 10);
+    cr_assert(merge_run(&m, rig.repository, rig.index, rig.index, &error));
+    cr_assert_eq(segment_count(), SEGMENTS);
 }
 
 Test(merge, a_planted_bundle_does_not_replace_the_newest_segments)
 {
-    struct catalog catalog;
-    struct merge_result result;
-    bundle_plant(35, 43, false);
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert(merge(&catalog, &result));
-    cr_assert_not_null(strstr(archive_rig_names(&rig, "log"), "35.seg 38.seg 41.seg "));
-    catalog_done(&catalog);
+    bundle_plant(59, 67, false);
+    cr_assert(merge(3));
+    cr_assert_not_null(strstr(archive_rig_names(&rig, "log"), "59.seg 62.seg 65.seg "));
 }
 
-Test(merge, planted_names_do_not_count_among_the_newest)
+Test(merge, damage_in_a_bundle_matters_only_to_readers_of_that_segment)
 {
-    static const uint64_t indexes[] = { 39, 40, 1000, 1001, 1002 };
-    struct catalog catalog;
-    struct merge_result result;
-    bundle_plant(35, 43, false);
-    for (size_t i = 0; i < sizeof indexes / sizeof indexes[0]; i++)
-        cr_assert_eq(repository_put(rig.repository, path_segment(&rig.timeline, indexes[i]).text,
-                                    REPOSITORY_IF_ABSENT, slice_of_text("junk")),
-                     REPOSITORY_OK);
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert(merge(&catalog, &result));
-    const char *names = archive_rig_names(&rig, "log");
-    cr_assert_not_null(strstr(names, "32.seg 35.seg 38.seg 39.seg 40.seg 41.seg "), "%s", names);
-    catalog_done(&catalog);
+    const struct path_log file = { 2, 10 };
+    struct segment head;
+    struct error error;
+    uint8_t *entries;
+    size_t size;
+    bundle_plant(2, 10, true);
+    cr_assert_eq(
+        fetch_log_from(rig.repository, &rig.timeline, file, 4, &head, &entries, &size, &error),
+        FETCH_DAMAGED);
+    cr_assert_eq(
+        fetch_log_from(rig.repository, &rig.timeline, file, 6, &head, &entries, &size, &error),
+        FETCH_OK);
+    cr_assert_eq(head.first_index, 5);
+    free(entries);
 }

@@ -8,6 +8,7 @@
 
 #include "backup/format/meta.h"
 #include "backup/format/restore_point.h"
+#include "backup/format/series.h"
 #include "backup/format/timelines.h"
 #include "backup/format/verification.h"
 #include "backup/repository/kind.h"
@@ -261,7 +262,7 @@ Test(planted, a_bundle_name_that_overflows_hides_nothing)
     struct object_path name = path_dir(&rig.timeline, "bundles");
     size_t size = strlen(name.text);
     snprintf(name.text + size, sizeof name.text - size,
-             "00000000000000000011-99999999999999999999.tar");
+             "%s00000000000000000011-99999999999999999999.tar", series_key(UINT64_MAX).text);
     plant(name);
     archive_rig_catalog(&rig, &catalog);
     cr_assert_eq(catalog_end(&catalog).index, 40);
@@ -363,11 +364,30 @@ Test(planted, a_window_bounds_the_catalog_of_a_long_log)
 
 static void expect_window_fails(uint64_t from_index)
 {
+    struct path_log file;
+    struct segment head;
     archive_rig_catalog(&rig, &catalog);
     catalog.window = (struct catalog_window){ .from_index = from_index, .files_max = 16 };
-    cr_assert_not(catalog_log_list(&catalog));
+    cr_assert(!catalog_log_list(&catalog) ||
+              catalog_log_locate(&catalog, from_index, &file, &head) == FETCH_FAILED);
     cr_assert_not_null(strstr(catalog.error->message, "too many files"), "%s",
                        catalog.error->message);
+}
+
+Test(planted, names_do_not_hide_the_files_that_a_window_needs)
+{
+    struct path_log file;
+    struct segment head;
+    for (uint64_t index = 22; index < 60; index++)
+        if (index != 31)
+            plant(path_segment(&rig.timeline, index));
+    cr_assert(catalog_open_timeline(&catalog, rig.repository, &rig.timeline,
+                                    catalog_window_from(UINT64_MAX), &error));
+    cr_assert_eq(catalog.last.last.index, 40);
+    catalog.window = catalog_window_from(30);
+    cr_assert(catalog_log_list(&catalog));
+    cr_assert_eq(catalog_log_locate(&catalog, 30, &file, &head), FETCH_OK);
+    cr_assert_eq(file.first_index, 21);
 }
 
 Test(planted, names_do_not_evict_the_end_of_the_log_from_a_window)

@@ -101,7 +101,8 @@ Test(verify, reports_a_damaged_file_and_the_remaining_window)
     damage(path_segment(&rig.timeline, 11));
     struct verify_result result = verify(14 * DAY_MS);
     cr_assert_eq(result.problems, 2, "%s", problems);
-    cr_assert_not_null(strstr(problems, "log/00000000000000000011.seg: "), "%s", problems);
+    cr_assert_not_null(strstr(problems, "log/999999999999/9999/9988-00000000000000000011.seg: "),
+                       "%s", problems);
     cr_assert_not_null(strstr(problems, "is missing entries 11 to 15"), "%s", problems);
     cr_assert_eq(result.since_ms, 3 * DAY_MS);
 }

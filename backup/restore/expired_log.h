@@ -1,0 +1,30 @@
+/* expired_log.h: finds and removes the log files that the retention policy does not keep.
+ *
+ * This lists the repository itself, because a catalog omits the copies of bundled files, and would
+ * not hold years of log. Files are removed newest first. An interrupted run thus leaves a gap, but
+ * only in the part of the log that has expired.
+ *
+ * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
+ * Bounds:   memory: 2 MiB, however many files there are.
+ * Errors:   false, with a message in `error`. The totals still count what was removed. */
+#ifndef BACKUP_RESTORE_EXPIRED_LOG_H
+#define BACKUP_RESTORE_EXPIRED_LOG_H
+
+#include "backup/format/catalog.h"
+#include "backup/format/retention.h"
+#include "backup/restore/worker_pool.h"
+
+struct expired_log {
+    const struct catalog *catalog;
+    const struct retention_base *bases; /* as in the catalog, after retention_evaluate */
+    const struct worker_pool *remover;  /* NULL: nothing is removed */
+    /* Results. */
+    bool *follows_expired; /* per base backup: some log since its predecessor has expired */
+    size_t files;
+    uint64_t bytes;
+    size_t locked; /* not removed because of object lock */
+};
+
+bool expired_log_sweep(struct expired_log *log, struct error *error) MUST_USE;
+
+#endif
