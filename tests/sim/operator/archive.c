@@ -16,6 +16,7 @@
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 
+enum { ARENA_BYTES = 1 << 20 };
 
 struct source {
     struct world *world;
