@@ -111,7 +111,7 @@ static void on_repository_job_end(struct repository_job *job, bool ok)
                        : job == &a->bundler.job ? "segment bundles"
                                                 : "the timeline records";
     if (a->is_stopped) {
-        archive_on_job_end(a);
+        ship_stop(a); /* releases the entries that the job has used */
     } else if (!ok) {
         uint64_t delay_ms = (uint64_t)RETRY_MS_MIN << (job->failures < 8 ? job->failures : 8);
         a->counters.failures++;
@@ -194,7 +194,7 @@ void archive_stop(struct archive *a)
 bool archive_is_idle(const struct archive *a)
 {
     return !a->chain.job.is_running && !a->ship.job.is_running && !a->upload.job.is_running &&
-           !a->upload.is_reading && !a->bundler.job.is_running && !a->drain.job.is_running;
+           !a->upload.writer.is_reading && !a->bundler.job.is_running && !a->drain.job.is_running;
 }
 
 void archive_free(struct archive *a)
@@ -206,14 +206,6 @@ void archive_free(struct archive *a)
     repository_job_close(&a->bundler.job);
     drain_close(a);
     free(a);
-}
-
-void archive_on_job_end(struct archive *a)
-{
-    if (!a->is_stopped)
-        return;
-    ship_stop(a);
-    upload_stop(a);
 }
 
 /* ---- status ---- */
@@ -240,7 +232,7 @@ static uint64_t restorable_until_ms(const struct archive *a, const struct replic
 {
     if (!slot || slot->has_ended || slot->base_index == 0)
         return 0;
-    if (observed_is_incomplete(&a->ship.observed, a->ship.previous.last.index))
+    if (observed_is_incomplete(&a->ship.observed, a->ship.appender.end.last.index))
         return a->ship.observed.until_ms;
     if (slot->index >= node_log_progress(a->options.node).index)
         return now_ms;
@@ -266,8 +258,8 @@ struct archive_status archive_status(const struct archive *a)
     status.fence_error = a->chain.health.last_error.message;
     status.failing_fence_checks = status.fence_error[0] != '\0';
     status.seen_ms = a->ship.observed.until_ms;
-    if (a->ship.log)
-        status.waiting_bytes = log_reader_waiting(a->ship.log).bytes;
+    if (a->ship.appender.log)
+        status.waiting_bytes = log_reader_waiting(a->ship.appender.log).bytes;
     if (a->ship.step != SHIP_IDLE && node_trust(a->options.node) != NODE_TRUSTED)
         status.last_error = snapshot_strerror(SNAPSHOT_E_DIFFERS);
     else if (error_is_set(&a->ship.job.last_error))

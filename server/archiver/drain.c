@@ -1,7 +1,5 @@
 #include "server/archiver/drain.h"
 
-#include <stdlib.h>
-
 #include "base/log.h"
 #include "base/number.h"
 #include "server/archiver/internal.h"
@@ -59,45 +57,44 @@ static bool find_run(struct repository_job *job)
                                   error_set(&job->error, "%s", incomplete));
 }
 
-static bool append_run(struct repository_job *job)
+static void on_end_known(struct drain *d, const struct segment *end)
 {
-    struct drain *d = &archive_of(job)->drain;
-    struct segment segment = segment_after(&d->last, &d->last.timeline, &d->batch);
-    uint8_t *bytes;
-    size_t size;
-    if (!segment_pack(repository_keys(job->repository), &segment, d->batch.entries, d->batch.count,
-                      &bytes, &size))
-        return error_set(&job->error, "out of memory");
-    struct object_path name = path_segment(&segment.timeline, segment.first_index);
-    enum repository_err err = repository_create(job->repository, name.text, slice_of(bytes, size));
-    free(bytes);
-    if (err == REPOSITORY_E_EXISTS)
-        return segments_skip(job) &&
-               (d->last.last.index >= segment.first_index || repository_job_fail(job));
-    if (err != REPOSITORY_OK)
-        return repository_job_fail(job);
-    d->last = segment;
-    return true;
+    error_clear(&d->job.last_error);
+    d->archived = max_u64(d->archived, end->last.index);
 }
 
-static void log_close(struct drain *d)
-{
-    log_reader_close(d->log);
-    d->log = NULL;
-}
-
-static void on_job_done(struct repository_job *job, bool ok)
+static void on_found(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
     struct drain *d = &a->drain;
-    log_close(d);
-    if (!ok) {
+    if (ok && appender_open(&d->appender, a->options.node, d->last))
+        on_end_known(d, &d->last);
+    else
+        repository_job_defer(job, RETRY_MS, ok ? "out of memory" : job->error.message);
+}
+
+static void step_take(struct archive *a, enum append_step step)
+{
+    struct drain *d = &a->drain;
+    if (!append_explain(&d->appender, step, &d->job.error)) /* only a leader can help */
+        repository_job_defer(&d->job, a->options.drain_timeout_ms, d->job.error.message);
+    else if (step == APPEND_STORED || step == APPEND_ADOPTED)
+        on_end_known(d, &d->appender.end);
+    if (step != APPEND_WAIT)
+        a->wake_ms = 0;
+}
+
+static bool put_run(struct repository_job *job)
+{
+    return appender_put(&archive_of(job)->drain.appender, job->repository, &job->error);
+}
+
+static void on_put(struct repository_job *job, bool ok)
+{
+    struct archive *a = archive_of(job);
+    if (!ok)
         repository_job_defer(job, RETRY_MS, job->error.message);
-        return;
-    }
-    error_clear(&job->last_error);
-    d->archived = max_u64(d->archived, d->last.last.index);
-    d->log = log_reader_open(a->options.node, d->last.last.index + 1);
+    step_take(a, appender_put_done(&a->drain.appender, ok));
 }
 
 static void append_turn(struct archive *a, const struct replication_slot *slot, uint64_t now_ms)
@@ -105,13 +102,14 @@ static void append_turn(struct archive *a, const struct replication_slot *slot, 
     struct drain *d = &a->drain;
     if (!repository_job_may_begin(&d->job, now_ms, &a->wake_ms))
         return;
-    if (!d->log || slot->index > d->last.last.index ||
+    if (d->appender.state == APPENDER_CLOSED || slot->index > d->appender.end.last.index ||
         strcmp(slot->timeline, d->slot.timeline) != 0) {
         d->slot = *slot;
-        repository_job_begin(&d->job, find_run, on_job_done);
+        appender_close(&d->appender);
+        repository_job_begin(&d->job, find_run, on_found);
         return;
     }
-    if (node_log_contradicts(a->options.node, d->last.last)) {
+    if (node_log_contradicts(a->options.node, d->appender.end.last)) {
         error_set(&d->job.last_error, "%s", diverged);
         return;
     }
@@ -119,16 +117,11 @@ static void append_turn(struct archive *a, const struct replication_slot *slot, 
         error_set(&d->job.last_error, "%s", snapshot_strerror(SNAPSHOT_E_DIFFERS));
         return;
     }
-    switch (log_reader_borrow(d->log, ARCHIVE_SEGMENT_BYTES_MAX, &d->batch)) {
-    case LOG_READER_BATCH:
-        repository_job_begin(&d->job, append_run, on_job_done);
-        break;
-    case LOG_READER_AGAIN:
-        break;
-    case LOG_READER_TRIMMED:
-        error_set(&d->job.last_error, "this member's log no longer has the entries");
-        break;
-    }
+    enum append_step step = appender_turn(&d->appender, 0, now_ms);
+    if (step == APPEND_PUT)
+        repository_job_begin(&d->job, put_run, on_put);
+    else
+        step_take(a, step);
 }
 
 /* ---- waiting ---- */
@@ -188,7 +181,7 @@ static void wait_turn(struct archive *a, uint64_t now_ms)
     struct drain *d = &a->drain;
     const struct replication_slot *slot = archive_slot(a);
     bool leads = node_leads(a->options.node);
-    bool has_loss = observed_is_incomplete(&a->ship.observed, a->ship.previous.last.index);
+    bool has_loss = observed_is_incomplete(&a->ship.observed, a->ship.appender.end.last.index);
     uint64_t slot_index = is_restorable(slot) && !has_loss ? slot->index : 0;
     d->archived = max_u64(d->archived, slot_index);
     if (a->ship.step == SHIP_RUN && is_restorable(&a->wanted) && !has_loss)
@@ -254,6 +247,6 @@ void drain_stop(struct archive *a)
 
 void drain_close(struct archive *a)
 {
-    log_close(&a->drain);
+    appender_close(&a->drain.appender);
     repository_job_close(&a->drain.job);
 }

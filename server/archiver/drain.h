@@ -6,9 +6,8 @@
  * watches the slot.
  *
  * The last members to stop have no quorum and therefore no leader, so a follower can also append
- * its applied entries itself. They are committed, and a segment is stored only if its name is free,
- * so to ship.c this looks like an overlap of two leaders. A follower only continues an intact
- * timeline: it never starts one, and never takes a base backup.
+ * its applied entries itself. To ship.c, this looks like an overlap of two leaders (appender.h).
+ * A follower only continues an intact timeline: it never starts one, and never takes a base backup.
  *
  * Owner:    the archive (embedded).
  * Lifetime: drain_init; drain_begin at most once; drain_stop before the node closes; drain_close
@@ -20,8 +19,8 @@
 #define SERVER_ARCHIVER_DRAIN_H
 
 #include "backup/format/segment.h"
+#include "server/archiver/appender.h"
 #include "server/archiver/repository_job.h"
-#include "server/node/log_reader.h"
 
 enum drain_step { DRAIN_NOT_BEGUN, DRAIN_RUNNING, DRAIN_OVER };
 
@@ -34,11 +33,10 @@ struct drain {
     uint64_t awaited_index; /* `target` moves until this entry is applied; 0: it is final */
     uint64_t archived;      /* the archive can be restored up to this entry */
     uint64_t began_ms;
-    struct log_reader *log; /* NULL: the end of the timeline has to be found first */
+    struct appender appender; /* closed: the end of the timeline has to be found first */
     /* Owned by the job while it runs. */
     struct replication_slot slot;
     struct segment last; /* of the timeline */
-    struct log_reader_batch batch;
 };
 
 void drain_init(struct archive *a);

@@ -4,66 +4,42 @@
 #define SERVER_ARCHIVER_INTERNAL_H
 
 #include "backup/restore/merge.h"
-#include "base/buffer.h"
 #include "base/error.h"
+#include "server/archiver/appender.h"
+#include "server/archiver/base_writer.h"
 #include "server/archiver/chain.h"
 #include "server/archiver/drain.h"
 #include "server/archiver/repository_job.h"
-#include "server/node/log_reader.h"
 
 enum {
     ARCHIVE_SEGMENT_MS = 1000,
     ARCHIVE_IDLE_MS = 12000, /* longer than the usual pause between an application's writes */
     ARCHIVE_SCAN_MS = 60000, /* between scans of the repository */
     ARCHIVE_SEGMENT_BYTES = 1 << 20,
-    ARCHIVE_SEGMENT_BYTES_MAX = 4 << 20, /* larger segments catch up faster after a backlog */
 };
 
 /* ---- upload.c: base backups ---- */
 
-enum upload_step {
-    UPLOAD_IDLE,
-    UPLOAD_EXPORT, /* waiting for a snapshot of this member */
-    UPLOAD_READ,   /* reading chunks until they fill a file */
-    UPLOAD_FILE,   /* uploading the file */
-    UPLOAD_END,    /* uploading the manifest */
-};
-
 struct upload {
     struct repository_job job;
-    enum upload_step step;
-    bool is_cancelled; /* no longer needed: it stops at the next step */
-    struct timeline_id timeline;
-    bool is_name_taken; /* by an object that this upload did not write */
-    uint8_t *object;    /* packed, and not yet known to be stored; owned */
-    size_t object_bytes;
+    struct base_writer writer;
     bool has_next;            /* another upload is queued */
     uint64_t requested_index; /* see archive_request_base */
-    struct base base;
-    struct node_export export;
-    struct snapshot_read read;
-    bool is_reading;
-    uint64_t next_seq;
-    bool has_last;
-    struct buffer chunks; /* of the next file */
-    uint64_t pace_ms;     /* earliest start of the next file */
-    uint64_t verified_ms; /* 0: no verification record was found */
-    bool has_lost_files;  /* the repository lost files, so the base backup must be redone */
-    uint64_t exported_ms;
-    uint32_t abandoned; /* attempts since the last success */
-    bool has_yielded;   /* one of them was abandoned for a request to reclaim space */
-    uint64_t retry_ms;  /* earliest start of the next attempt */
+    uint64_t pace_ms;         /* earliest start of the next file */
+    uint64_t verified_ms;     /* 0: no verification record was found */
+    uint32_t abandoned;       /* attempts since the last success */
+    bool has_yielded;         /* one of them was abandoned for a request to reclaim space */
+    uint64_t retry_ms;        /* earliest start of the next attempt */
 };
 
 /* ---- ship.c: log shipping ---- */
 
 enum ship_step {
-    SHIP_IDLE,    /* this member is not the leader */
-    SHIP_SCAN,    /* scanning the repository for the end of the timeline */
-    SHIP_BEGIN,   /* waiting for the snapshot after which the log resumes */
-    SHIP_FORK,    /* waiting for a new timeline (chain.h) */
-    SHIP_RUN,     /* uploading segments */
-    SHIP_COMPARE, /* comparing another writer's segment with the log */
+    SHIP_IDLE,  /* this member is not the leader */
+    SHIP_SCAN,  /* scanning the repository for the end of the timeline */
+    SHIP_BEGIN, /* waiting for the snapshot after which the log resumes */
+    SHIP_FORK,  /* waiting for a new timeline (chain.h) */
+    SHIP_RUN,   /* uploading segments */
 };
 
 /* scan.c */
@@ -110,12 +86,9 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
 struct ship {
     struct repository_job job;
     enum ship_step step;
-    uint64_t term;         /* in which this member is the leader */
-    uint64_t scanned_term; /* of the last scan that found the timeline */
-    struct log_reader *log;
-    struct log_reader_batch batch; /* lent to the job */
-    uint64_t borrowed_ms;
-    bool is_held; /* `batch` is borrowed, and waits for node_confirm */
+    uint64_t term;            /* in which this member is the leader */
+    uint64_t scanned_term;    /* of the last scan that found the timeline */
+    struct appender appender; /* open in SHIP_RUN */
     struct timeline_id timeline;
     struct timeline_text
         adopted; /* a timeline that this leader has started, until its first scan */
@@ -123,18 +96,11 @@ struct ship {
     struct scan_result found;
     struct observed_state observed;
     uint64_t scan_ms;         /* time of the next scan */
-    struct segment previous;  /* the last segment known to be ours; last.index 0: none */
-    struct segment segment;   /* being uploaded */
-    bool is_slot_only;        /* `segment` has only slot updates */
+    bool is_slot_only;        /* the next segment has only slot updates */
     struct segment slot_only; /* the last such segment after the slot; last.index 0: none */
-    struct segment theirs;    /* the segment found under the name of ours; last.index 0: damaged */
-    bool has_conflict;        /* the name was occupied */
     uint64_t begin_index;     /* the log restarts after this entry; 0: it is contiguous */
     uint64_t ahead_index;     /* scan_result.ahead began here at the last scan; 0: there was none */
     uint64_t slot_index;      /* the slot's index at the last scan */
-    bool is_after_gap;        /* not uploaded, because the previous segment is missing */
-    uint64_t own_checksum;    /* of our entries up to the log's next index */
-    uint64_t stored_bytes;    /* of the segment */
     uint64_t shipped_term;    /* in which this member last stored a segment */
     uint64_t waits_since_ms;  /* 0: nothing is waiting */
 };
@@ -174,9 +140,6 @@ struct archive {
     bool is_stopped;
 };
 
-/* Call at the end of each job. If the archive is stopped, this releases what the job has used. */
-void archive_on_job_end(struct archive *a);
-
 /* Initializes a job of this archive, which backs off exponentially after failures. */
 void archive_job_init(struct repository_job *job, struct archive *a);
 
@@ -197,11 +160,6 @@ bool archive_slot_lags(const struct archive *a);
 /* Whether the leader's log lacks this archived entry. `revision` is the one after it; 0: unknown.
  */
 bool archive_log_lacks(const struct archive *a, struct raft_pos pos, int64_t revision);
-
-/* Returns the header, still to be completed by segment_pack, of the segment that follows
- * `previous`. */
-struct segment segment_after(const struct segment *previous, const struct timeline_id *timeline,
-                             const struct log_reader_batch *batch);
 
 void ship_init(struct archive *a);
 void ship_turn(struct archive *a, uint64_t now_ms);

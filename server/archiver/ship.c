@@ -1,37 +1,31 @@
-/* Ships the log to the repository, one segment at a time. Only the leader ships, but two leaders
- * may overlap briefly, and the previous leader may have crashed between uploading a segment and
- * advancing the slot. A segment is therefore named after its first index, and uploaded only if that
- * name is free:
- *   1. SHIP_SCAN     Read the segment that ends at the slot's index, and compare the end of the
- *                    archive with the log.
- *   2. SHIP_RUN      Upload the next segment, provided that the previous one still exists.
- *   3. SHIP_COMPARE  Another writer has stored a segment at this index. If it matches our log,
- *                    continue after it. If it is damaged, start a new timeline (SHIP_FORK).
+/* Ships the log to the repository, one segment at a time. Two leaders may overlap briefly, and the
+ * previous one may have crashed between uploading a segment and advancing the slot, so each term
+ * takes these steps:
+ *   1. SHIP_SCAN  Read the segment that ends at the slot's index, and compare the end of the
+ * archive with the log. This is repeated every minute.
+ *   2. SHIP_RUN   Append segments (appender.h). If a file that cannot be continued occupies the
+ * next name, start a new timeline (SHIP_FORK).
  *
  * Only committed entries are archived, so a leader's log has them all. If it does not, either this
  * leader has been deposed, or another copy of the cluster has written them (chain_diverge). */
-#include <stdlib.h>
-
 #include "base/log.h"
 #include "server/archiver/internal.h"
 
 static void log_close(struct ship *s)
 {
-    log_reader_close(s->log);
-    s->log = NULL;
-    s->is_held = false;
+    appender_close(&s->appender);
     s->waits_since_ms = 0;
 }
 
-/* Starts shipping at next_index. Returns false if out of memory. */
-static bool ship_from(struct archive *a, uint64_t next_index)
+/* Returns false if out of memory. */
+static bool ship_after(struct archive *a, struct segment end)
 {
     struct ship *s = &a->ship;
-    s->log = log_reader_open(a->options.node, next_index);
-    if (!s->log)
+    end.timeline = s->timeline;
+    if (!appender_open(&s->appender, a->options.node, end))
         return false;
     s->step = SHIP_RUN;
-    s->expected.since = s->previous;
+    s->expected.since = end;
     s->expected.new_segments = 0;
     s->scan_ms = io_now_ms(a->options.io) + ARCHIVE_SCAN_MS;
     return true;
@@ -66,7 +60,7 @@ static void on_gap(struct archive *a)
     a->counters.gaps++;
     LOG_WARNF("log entries were trimmed before they were archived: point-in-time recovery has a "
               "gap until the next base backup",
-              log_number("from_index", log_reader_next(a->ship.log)));
+              log_number("from_index", a->ship.appender.end.last.index + 1));
     log_close(&a->ship);
     a->ship.step = SHIP_BEGIN;
     upload_begin(a);
@@ -82,13 +76,13 @@ static void begin_turn(struct archive *a)
             s->step = SHIP_SCAN;
         return;
     }
-    s->previous = (struct segment){ .last = u->base.pos, .revision = u->base.revision };
-    s->begin_index = u->base.pos.index;
+    const struct base *base = &u->writer.base;
+    s->begin_index = base->pos.index;
     s->slot_index = s->ahead_index = 0;
-    if (!ship_from(a, s->begin_index + 1))
+    if (!ship_after(a, (struct segment){ .last = base->pos, .revision = base->revision }))
         return; /* retried in the next turn */
     a->wanted.index = s->begin_index;
-    a->wanted.wall_ms = u->base.wall_ms;
+    a->wanted.wall_ms = base->wall_ms;
     a->wanted.base_index = a->wanted.base_ms = 0;
 }
 
@@ -148,16 +142,15 @@ static void on_scanned(struct repository_job *job, bool ok)
         return;
     }
     s->scanned_term = s->term;
-    s->previous = s->found.last;
     s->begin_index = 0;
     s->slot_index = slot->index;
     s->ahead_index = s->found.ahead.first_index;
     a->verified_ms = s->found.verified_ms;
     base_adopt(a);
     losses_report(a);
-    if (s->slot_only.first_index == s->previous.last.index + 1) /* the scan stops at the slot */
-        s->previous = s->slot_only;
-    ship_from(a, s->previous.last.index + 1);
+    /* The scan stops at the slot. */
+    ship_after(a, s->slot_only.first_index == s->found.last.last.index + 1 ? s->slot_only
+                                                                           : s->found.last);
     s->expected.since = s->found.last;
     s->expected.scan_count++;
 }
@@ -186,89 +179,92 @@ static void scan_turn(struct archive *a, uint64_t now_ms)
 
 /* ---- SHIP_RUN ---- */
 
-/* A repository that was rolled back has lost its newest segments. Uploading another one would hide
- * the gap from the next leader, which does not know what should be there. */
-static bool gap_find(struct repository_job *job)
-{
-    struct ship *s = &archive_of(job)->ship;
-    struct segment found;
-    s->is_after_gap = false;
-    if (s->previous.first_index == 0)
-        return true; /* the first segment of the timeline, or after a base backup */
-    enum fetch_err err = fetch_segment_header(job->repository, &s->timeline,
-                                              s->previous.first_index, &found, &job->error);
-    s->is_after_gap = err == FETCH_ABSENT;
-    return err != FETCH_FAILED;
-}
-
 static bool put_run(struct repository_job *job)
 {
-    struct ship *s = &archive_of(job)->ship;
-    uint8_t *bytes;
-    size_t size;
-    s->has_conflict = false;
-    if (!gap_find(job) || s->is_after_gap)
-        return s->is_after_gap;
-    if (!segment_pack(repository_keys(job->repository), &s->segment, s->batch.entries,
-                      s->batch.count, &bytes, &size))
-        return error_set(&job->error, "out of memory");
-    struct object_path name = path_segment(&s->timeline, s->segment.first_index);
-    enum repository_err err = repository_create(job->repository, name.text, slice_of(bytes, size));
-    s->stored_bytes = size;
-    free(bytes);
-    if (err != REPOSITORY_E_EXISTS && err != REPOSITORY_E_OBSTRUCTED)
-        return err == REPOSITORY_OK || repository_job_fail(job);
-    s->has_conflict = true;
-    enum fetch_err read =
-        err == REPOSITORY_E_OBSTRUCTED
-            ? FETCH_DAMAGED
-            : fetch_segment_header(job->repository, &s->timeline, s->segment.first_index,
-                                   &s->theirs, &job->error);
-    if (read == FETCH_DAMAGED)
-        s->theirs = (struct segment){ .first_index = s->segment.first_index };
-    return read == FETCH_OK || read == FETCH_DAMAGED;
+    return appender_put(&archive_of(job)->ship.appender, job->repository, &job->error);
 }
 
-/* Records that the timeline matches our log up to the end of this segment. */
-static void advance_past(struct archive *a, const struct segment *segment)
+/* Records that the timeline matches our log up to the end of the appender's last segment. */
+static void slot_advance(struct archive *a)
 {
+    struct ship *s = &a->ship;
+    const struct segment *segment = &s->appender.end;
     /* Scans stop at the slot, so they count a slot-only segment once another one follows it. */
-    uint64_t slot_only = a->ship.slot_only.first_index;
-    a->ship.expected.new_segments += slot_only != 0 && slot_only == a->ship.previous.first_index;
-    a->ship.previous = *segment;
-    a->ship.expected.new_segments++;
+    s->expected.new_segments +=
+        s->slot_only.first_index != 0 && s->slot_only.last.index + 1 == segment->first_index;
+    s->expected.new_segments++;
     a->wanted.index = segment->last.index;
     a->wanted.wall_ms = segment->wall_max_ms;
+}
+
+static void on_stored(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    s->shipped_term = s->term;
+    a->counters.segments++;
+    a->counters.segment_bytes += s->appender.stored_bytes;
+    if (s->is_slot_only)
+        s->slot_only = s->appender.end;
+    else
+        slot_advance(a);
+}
+
+static void on_obstacle(struct archive *a, uint64_t shared_index)
+{
+    LOG_WARNF("the next segment's name is occupied by a file that cannot be continued; starting a "
+              "new timeline",
+              log_text("timeline", a->ship.timeline.name), log_number("index", shared_index + 1));
+    fork_after(a, shared_index);
+}
+
+static void on_put(struct repository_job *job, bool ok);
+
+static void step_take(struct archive *a, enum append_step step)
+{
+    struct ship *s = &a->ship;
+    switch (step) {
+    case APPEND_WAIT:
+        break;
+    case APPEND_AGAIN:
+        a->wake_ms = 0;
+        break;
+    case APPEND_PUT:
+        repository_job_begin(&s->job, put_run, on_put);
+        break;
+    case APPEND_STORED:
+        on_stored(a);
+        break;
+    case APPEND_ADOPTED:
+        slot_advance(a);
+        break;
+    case APPEND_TRIMMED:
+        on_gap(a);
+        break;
+    case APPEND_LOST:
+        s->slot_only = (struct segment){ 0 };
+        s->step = SHIP_SCAN;
+        break;
+    case APPEND_DIVERGED:
+        on_divergence(a, s->appender.end.last.index);
+        break;
+    case APPEND_UNCHAINED:
+    case APPEND_OBSTRUCTED:
+        on_obstacle(a, s->appender.end.last.index);
+        break;
+    }
 }
 
 static void on_put(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
     struct ship *s = &a->ship;
-    if (!s->log || s->step != SHIP_RUN) {
-        log_close(s); /* leadership was lost, or the archive is stopping */
-        return;
-    }
-    bool is_put = ok && !s->has_conflict && !s->is_after_gap;
-    log_reader_return(s->log, is_put ? s->segment.last.index + 1 : s->segment.first_index);
+    enum append_step step = appender_put_done(&s->appender, ok);
     s->waits_since_ms = 0;
-    if (ok && s->is_after_gap) {
-        log_close(s);
-        s->slot_only = (struct segment){ 0 };
-        s->step = SHIP_SCAN;
-    } else if (is_put) {
-        s->shipped_term = s->term;
-        a->counters.segments++;
-        a->counters.segment_bytes += s->stored_bytes;
-        if (s->is_slot_only)
-            s->previous = s->slot_only = s->segment;
-        else
-            advance_past(a, &s->segment);
-    } else if (ok) {
-        a->counters.conflicts++;
-        s->own_checksum = s->theirs.prev_checksum;
-        s->step = SHIP_COMPARE;
-    }
+    a->counters.conflicts += step == APPEND_AGAIN || step == APPEND_OBSTRUCTED;
+    if (step == APPEND_OBSTRUCTED && s->term != archive_leader_term(a))
+        s->step = SHIP_SCAN; /* only the leader of this term may fork */
+    else
+        step_take(a, step);
 }
 
 /* The first segment does not wait for a change; it can carry the slot update. After a gap, only a
@@ -276,7 +272,7 @@ static void on_put(struct repository_job *job, bool ok)
  * missing. */
 static bool is_first_segment(const struct ship *s)
 {
-    return s->begin_index > 0 && s->previous.first_index == 0;
+    return s->begin_index > 0 && s->appender.end.first_index == 0;
 }
 
 /* Whether only slot updates are waiting. They are shipped once the cluster is idle, without
@@ -286,7 +282,7 @@ static bool is_first_segment(const struct ship *s)
 static bool has_slot_updates(const struct archive *a)
 {
     const struct node *node = a->options.node;
-    return log_reader_next(a->ship.log) <= node_machine_state(node)->applied.index &&
+    return log_reader_next(a->ship.appender.log) <= node_machine_state(node)->applied.index &&
            !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MOVED);
 }
 
@@ -295,7 +291,7 @@ static bool has_slot_updates(const struct archive *a)
 static bool is_due(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
-    struct log_reader_waiting waiting = log_reader_waiting(s->log);
+    struct log_reader_waiting waiting = log_reader_waiting(s->appender.log);
     bool has_changes = waiting.any || is_first_segment(s);
     if (!has_changes && !has_slot_updates(a))
         return false;
@@ -303,7 +299,7 @@ static bool is_due(struct archive *a, uint64_t now_ms)
         s->waits_since_ms = now_ms;
     s->is_slot_only = !has_changes;
     uint64_t due_ms = s->waits_since_ms + (s->is_slot_only ? ARCHIVE_IDLE_MS : ARCHIVE_SEGMENT_MS);
-    bool is_new_leader = s->shipped_term != s->term && s->previous.first_index != 0;
+    bool is_new_leader = s->shipped_term != s->term && s->appender.end.first_index != 0;
     if (waiting.bytes >= ARCHIVE_SEGMENT_BYTES || now_ms >= due_ms ||
         (has_changes && (a->drain.step == DRAIN_RUNNING || is_new_leader)))
         return true;
@@ -320,45 +316,10 @@ static bool slot_has_begin(const struct archive *a)
     return a->ship.begin_index == 0 || slot->index >= a->ship.begin_index;
 }
 
-/* Ends the batch at the slot's index. If the repository has less than the slot claims, the log may
- * have restarted there. */
-static void batch_cut(struct ship *s)
-{
-    uint64_t next = log_reader_next(s->log);
-    if (next > s->slot_index || s->batch.count <= s->slot_index + 1 - next)
-        return;
-    s->batch.count = (size_t)(s->slot_index + 1 - next);
-    s->batch.digest = (struct node_digest){ 0 }; /* unknown at that index */
-}
-
 /* Scans the repository periodically, so that a loss is not first noticed during a restore. */
 static bool scan_is_due(const struct archive *a, uint64_t now_ms)
 {
     return now_ms >= a->ship.scan_ms && !archive_slot_lags(a);
-}
-
-struct segment segment_after(const struct segment *previous, const struct timeline_id *timeline,
-                             const struct log_reader_batch *batch)
-{
-    return (struct segment){
-        .timeline = *timeline,
-        .first_index = batch->entries[0].pos.index,
-        .revision_before = previous->revision,
-        .revision = batch->digest.revision,
-        .prev_checksum = previous->checksum,
-        .state_hash = batch->digest.state_hash,
-    };
-}
-
-/* A segment records the revision and the state hash after its last entry. If they were wrong, no
- * restore could get past it. */
-static void put_if_confirmed(struct archive *a)
-{
-    struct ship *s = &a->ship;
-    uint64_t last = s->batch.entries[s->batch.count - 1].pos.index;
-    s->is_held = node_confirm(a->options.node, last, s->borrowed_ms) != NODE_CONFIRMED;
-    if (!s->is_held)
-        repository_job_begin(&s->job, put_run, on_put);
 }
 
 static void run_turn(struct archive *a, uint64_t now_ms)
@@ -366,85 +327,15 @@ static void run_turn(struct archive *a, uint64_t now_ms)
     struct ship *s = &a->ship;
     if (!repository_job_may_begin(&s->job, now_ms, &a->wake_ms))
         return;
-    if (scan_is_due(a, now_ms)) {
+    if (s->appender.state != APPENDER_COMPARING && scan_is_due(a, now_ms)) {
         log_close(s);
         s->step = SHIP_SCAN;
         scan_turn(a, now_ms);
         return;
     }
-    if (s->is_held) {
-        put_if_confirmed(a);
-        return;
-    }
-    if (!slot_has_begin(a) || !is_due(a, now_ms))
-        return;
-    switch (log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &s->batch)) {
-    case LOG_READER_BATCH:
-        batch_cut(s);
-        s->segment = segment_after(&s->previous, &s->timeline, &s->batch);
-        s->borrowed_ms = now_ms;
-        put_if_confirmed(a);
-        break;
-    case LOG_READER_AGAIN:
-        break;
-    case LOG_READER_TRIMMED:
-        on_gap(a);
-        break;
-    }
-}
-
-/* ---- SHIP_COMPARE ---- */
-
-static void on_obstacle(struct archive *a)
-{
-    struct ship *s = &a->ship;
-    LOG_WARNF("the next segment's name is occupied by a file that cannot be continued; starting a "
-              "new timeline",
-              log_text("timeline", s->timeline.name), log_number("index", s->theirs.first_index));
-    fork_after(a, s->theirs.first_index - 1);
-}
-
-/* A segment with the right entries may still not connect to the previous one, if that has been
- * written again after a loss. */
-static void on_compared(struct archive *a)
-{
-    struct ship *s = &a->ship;
-    if (s->own_checksum != s->theirs.checksum) {
-        on_divergence(a, s->theirs.first_index - 1);
-    } else if (s->theirs.prev_checksum != s->previous.checksum && s->theirs.prev_checksum != 0) {
-        on_obstacle(a);
-    } else {
-        advance_past(a, &s->theirs);
-        s->step = SHIP_RUN;
-    }
-}
-
-static void compare_turn(struct archive *a)
-{
-    struct ship *s = &a->ship;
-    struct log_reader_batch batch;
-    if (s->theirs.last.index == 0) {
-        on_obstacle(a);
-        return;
-    }
-    if (s->theirs.last.index > node_status(a->options.node).last_index) {
-        on_divergence(a, s->theirs.first_index - 1);
-        return;
-    }
-    enum log_reader_outcome outcome = log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &batch);
-    if (outcome == LOG_READER_TRIMMED)
-        on_gap(a);
-    if (outcome != LOG_READER_BATCH)
-        return;
-    uint64_t next = log_reader_next(s->log);
-    size_t left = (size_t)(s->theirs.last.index + 1 - next);
-    size_t count = batch.count < left ? batch.count : left;
-    s->own_checksum = segment_checksum(s->own_checksum, batch.entries, count);
-    log_reader_return(s->log, next + count);
-    if (count < left)
-        a->wake_ms = 0; /* continue in the next turn */
-    else
-        on_compared(a);
+    /* If the repository has less than the slot claims, the log may have restarted at that index. */
+    if (s->appender.state != APPENDER_IDLE || (slot_has_begin(a) && is_due(a, now_ms)))
+        step_take(a, appender_turn(&s->appender, s->slot_index, now_ms));
 }
 
 /* ---- turns ---- */
@@ -495,9 +386,6 @@ void ship_turn(struct archive *a, uint64_t now_ms)
         break;
     case SHIP_RUN:
         run_turn(a, now_ms);
-        break;
-    case SHIP_COMPARE:
-        compare_turn(a);
         break;
     }
 }

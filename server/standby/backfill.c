@@ -1,11 +1,13 @@
-#include "server/standby/backfill.h"
+/* Uploads entries that a standby has but the archive lacks.
+ *
+ * A standby that follows a member (log_receiver.h) is ahead of the archive, so after the members
+ * are lost it has the only copy of the last writes. Once they are backfilled, a restore includes
+ * them, all standbys end at the same entry, and the promoted cluster's timeline forks off without a
+ * gap. If the leader is still alive, it finds the segment and continues after it. */
+#include "base/log.h"
+#include "server/standby/internal.h"
 
-#include <stdlib.h>
-
-#include "backup/format/fetch.h"
-#include "server/archiver/archive.h"
-
-enum { SEGMENT_BYTES_MAX = 4 << 20 };
+enum { RETRY_MS = 30000 };
 
 /* If the replication slot is ahead of the archive, there is a gap, and only the leader knows where
  * the archive resumes. */
@@ -20,52 +22,43 @@ static bool archive_lags(const struct node *node, const struct segment *end)
            strcmp(slot->timeline, timeline_id_text(&end->timeline).text) == 0;
 }
 
-enum backfill_step backfill_prepare(struct backfill *backfill, struct node *node,
-                                    const struct segment *end)
+static bool put_run(struct repository_job *job)
 {
-    bool is_wanted = archive_lags(node, end);
-    if (!is_wanted || backfill->end.last.index != end->last.index)
-        backfill_end(backfill);
-    backfill->end = *end;
-    if (is_wanted && !backfill->log)
-        backfill->log = log_reader_open(node, end->last.index + 1);
-    switch (backfill->log ? log_reader_borrow(backfill->log, SEGMENT_BYTES_MAX, &backfill->batch)
-                          : LOG_READER_TRIMMED) {
-    case LOG_READER_BATCH:
-        return BACKFILL_READY;
-    case LOG_READER_AGAIN:
-        return BACKFILL_AGAIN;
-    case LOG_READER_TRIMMED:
-        break;
+    struct standby *s = job->options.owner;
+    return appender_put(&s->backfill, job->repository, &job->error);
+}
+
+/* Whoever has stored the segment, the standby reads it next. A promotion continues after a failure,
+ * since the new cluster's first base backup has the entries. */
+static void on_put(struct repository_job *job, bool ok)
+{
+    struct standby *s = job->options.owner;
+    enum append_step step = appender_put_done(&s->backfill, ok);
+    appender_close(&s->backfill);
+    s->empty_polls = 0; /* the end of the archive must be confirmed again */
+    if (!ok || !append_explain(&s->backfill, step, &job->error)) {
+        LOG_WARNF("cannot archive the changes that only this standby has",
+                  log_text("why", job->error.message));
+        s->backfill_ms = io_now_ms(s->config->io) + RETRY_MS;
     }
-    return BACKFILL_NOTHING;
 }
 
-void backfill_end(struct backfill *backfill)
+bool standby_backfill_turn(struct standby *s, uint64_t now_ms)
 {
-    log_reader_close(backfill->log);
-    backfill->log = NULL;
-}
-
-bool backfill_put(struct repository *r, const struct segment *end,
-                  const struct log_reader_batch *batch, struct segment *ret_stored,
-                  struct error *error)
-{
-    uint8_t *bytes;
-    size_t size;
-    struct segment segment = { .timeline = end->timeline,
-                               .revision_before = end->revision,
-                               .revision = batch->digest.revision,
-                               .prev_checksum = end->checksum,
-                               .state_hash = batch->digest.state_hash };
-    if (!segment_pack(repository_keys(r), &segment, batch->entries, batch->count, &bytes, &size))
-        return error_set(error, "out of memory");
-    struct object_path name = path_segment(&segment.timeline, segment.first_index);
-    enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
-    free(bytes);
-    *ret_stored = segment;
-    if (err == REPOSITORY_E_EXISTS) /* the leader or another standby may have won the race */
-        return fetch_segment_header(r, &segment.timeline, segment.first_index, ret_stored, error) ==
-               FETCH_OK;
-    return err == REPOSITORY_OK || error_set(error, "%s", repository_error(r));
+    struct appender *appender = &s->backfill;
+    const struct segment *end = &s->cursor.end;
+    if (s->config->member_count == 0 || log_receiver_follows(&s->log_receiver) ||
+        s->empty_polls == 0 || error_is_set(&s->job.last_error) ||
+        s->cursor.last_index != UINT64_MAX || now_ms < s->backfill_ms)
+        return false;
+    bool is_wanted = archive_lags(s->config->node, end);
+    if (!is_wanted || appender->end.last.index != end->last.index)
+        appender_close(appender);
+    if (!is_wanted ||
+        (appender->state == APPENDER_CLOSED && !appender_open(appender, s->config->node, *end)))
+        return false;
+    enum append_step step = appender_turn(appender, 0, now_ms);
+    if (step == APPEND_PUT)
+        repository_job_begin(&s->job, put_run, on_put);
+    return step != APPEND_TRIMMED;
 }

@@ -11,10 +11,9 @@
 #include "base/log.h"
 #include "base/number.h"
 #include "server/cluster/forming.h"
-#include "server/standby/backfill.h"
 #include "state/members/epoch.h"
 
-enum { SEGMENT_BYTES_MAX = 4 << 20 };
+enum { HOLD_MS = 600000 }; /* on the snapshot; must outlast the upload of one file */
 
 static void retry_later(struct final_upload *u, const char *why)
 {
@@ -165,98 +164,105 @@ static void timeline_find(struct final_upload *u)
 
 /* ---- the state ---- */
 
+/* Another member may have stored the same state. */
 static bool base_run(struct repository_job *job)
 {
-    struct final_upload *u = job->options.owner;
-    return final_base_put(&u->base, job->repository, &job->error);
+    struct base_writer *w = &((struct final_upload *)job->options.owner)->base;
+    struct base theirs;
+    return base_writer_put(w, job->repository, &job->error) ||
+           (w->step == BASE_MANIFEST && w->obstacle == BASE_NAME_TAKEN &&
+            fetch_base(job->repository, &w->base.timeline, w->base.pos.index, &theirs,
+                       &job->error) == FETCH_OK);
 }
 
 static void on_base_file(struct repository_job *job, bool ok)
 {
     struct final_upload *u = job->options.owner;
-    if (!ok)
-        final_base_end(&u->base);
+    base_writer_put_done(&u->base, ok, &job->error);
+    if (u->base.step == BASE_STORED) {
+        u->base_end = end_at_base(&u->base.base);
+        u->needs_base = false;
+    }
+    if (!ok || u->base.step == BASE_STORED)
+        base_writer_end(&u->base);
     on_job_done(job, ok);
 }
 
+/* Unlike the leader's, this base backup needs no quorum, and is not throttled. */
 static void base_turn(struct final_upload *u, uint64_t now_ms)
 {
-    struct error error;
-    if (!u->base.io)
-        final_base_begin(&u->base, u->config->io, u->config->node, &u->timeline.id);
-    switch (final_base_turn(&u->base, &error)) {
-    case FINAL_BASE_WAITING:
+    struct base_writer *w = &u->base;
+    if (w->step == BASE_IDLE)
+        base_writer_begin(w, u->config->io, u->config->node, &u->timeline.id);
+    if (w->is_reading || w->step == BASE_EXPORT)
         return;
-    case FINAL_BASE_READY:
+    if (w->step == BASE_FAILED || !base_writer_renew(w, now_ms + HOLD_MS)) {
+        retry_later(u, w->step == BASE_FAILED ? w->error.message
+                                              : snapshot_strerror(SNAPSHOT_E_EXPIRED));
+        base_writer_end(w);
+    } else if (w->step == BASE_READ) {
+        base_writer_read(w);
+    } else {
         repository_job_begin(&u->job, base_run, on_base_file);
-        return;
-    case FINAL_BASE_DONE:
-        u->base_end = end_at_base(&u->base.base);
-        u->needs_base = false;
-        io_wake_at(u->config->io, now_ms);
-        break;
-    case FINAL_BASE_FAILED:
-        retry_later(u, error.message);
-        break;
     }
-    final_base_end(&u->base);
 }
 
 /* ---- applied entries ---- */
 
-static void log_close(struct final_upload *u)
+/* Only a base backup has the changes of trimmed entries. Another member may have stored one since
+ * the timeline was listed, but one more does no harm. */
+static void on_trimmed(struct final_upload *u)
 {
-    log_reader_close(u->log);
-    u->log = NULL;
+    if (u->base_end.last.index > u->end.last.index)
+        u->end = u->base_end;
+    else
+        u->needs_base = true;
+}
+
+static void step_take(struct final_upload *u, enum append_step step)
+{
+    struct error why;
+    if (step == APPEND_TRIMMED) {
+        on_trimmed(u);
+    } else if (step == APPEND_STORED || step == APPEND_ADOPTED) {
+        u->end = u->appender.end;
+    } else if (step == APPEND_UNCHAINED) { /* one of the two writers has skipped to a base backup */
+        u->end = u->appender.theirs;
+    } else if (!append_explain(&u->appender, step, &why)) {
+        retry_later(u, why.message);
+    }
+    io_wake_at(u->config->io, io_now_ms(u->config->io) + (step == APPEND_WAIT ? ROLE_POLL_MS : 0));
 }
 
 static bool segment_run(struct repository_job *job)
 {
     struct final_upload *u = job->options.owner;
-    struct segment stored;
-    if (!backfill_put(job->repository, &u->end, &u->batch, &stored, &job->error))
-        return false;
-    u->end = stored;
-    return true;
+    return appender_put(&u->appender, job->repository, &job->error);
 }
 
 static void on_segment(struct repository_job *job, bool ok)
 {
-    log_close(job->options.owner);
+    struct final_upload *u = job->options.owner;
+    step_take(u, appender_put_done(&u->appender, ok));
     on_job_done(job, ok);
 }
 
-/* Only a base backup has the changes of trimmed entries. Another member may have stored one since
- * the timeline was listed, but one more does no harm. */
-static void on_trimmed(struct final_upload *u, uint64_t now_ms)
-{
-    log_close(u);
-    if (u->base_end.last.index > u->end.last.index)
-        u->end = u->base_end;
-    else
-        u->needs_base = true;
-    io_wake_at(u->config->io, now_ms);
-}
-
+/* This is the last chance to save the entries, so they are stored even after a gap. */
 static void log_turn(struct final_upload *u, uint64_t now_ms)
 {
-    if (!u->log)
-        u->log = log_reader_open(u->config->node, u->end.last.index + 1);
-    if (!u->log) {
+    struct segment position = u->end;
+    position.first_index = 0;
+    if ((u->appender.state == APPENDER_CLOSED ||
+         u->appender.end.last.index != position.last.index) &&
+        !appender_open(&u->appender, u->config->node, position)) {
         retry_later(u, "out of memory");
         return;
     }
-    switch (log_reader_borrow(u->log, SEGMENT_BYTES_MAX, &u->batch)) {
-    case LOG_READER_BATCH:
+    enum append_step step = appender_turn(&u->appender, 0, now_ms);
+    if (step == APPEND_PUT)
         repository_job_begin(&u->job, segment_run, on_segment);
-        break;
-    case LOG_READER_AGAIN:
-        io_wake_at(u->config->io, now_ms + ROLE_POLL_MS);
-        break;
-    case LOG_READER_TRIMMED:
-        on_trimmed(u, now_ms);
-        break;
-    }
+    else
+        step_take(u, step);
 }
 
 /* ---- the tail ---- */
@@ -291,7 +297,7 @@ static void tail_turn(struct final_upload *u)
         retry_later(u, "out of memory");
         return;
     }
-    while (u->tail_count < LOG_READER_ENTRIES_MAX && bytes < SEGMENT_BYTES_MAX &&
+    while (u->tail_count < LOG_READER_ENTRIES_MAX && bytes < APPENDER_SEGMENT_BYTES_MAX &&
            (entry = node_log_any_entry(u->config->node, u->end.last.index + 1 + u->tail_count))) {
         u->tail[u->tail_count++] = *entry;
         block_ref(entry->block);
@@ -324,7 +330,7 @@ bool final_upload_stored(struct final_upload *u, uint64_t now_ms)
                !node_log_any_entry(node, u->end.last.index + 1)) {
         log_turn(u, now_ms);
     } else {
-        log_close(u);
+        appender_close(&u->appender);
         return true;
     }
     return false;
@@ -380,7 +386,7 @@ void final_upload_init(struct final_upload *u, const struct role_config *config)
 void final_upload_stop(struct final_upload *u)
 {
     repository_job_stop(&u->job);
-    final_base_stop(&u->base);
+    base_writer_release(&u->base);
 }
 
 bool final_upload_is_idle(const struct final_upload *u)
@@ -390,8 +396,8 @@ bool final_upload_is_idle(const struct final_upload *u)
 
 void final_upload_done(struct final_upload *u)
 {
-    log_close(u);
+    appender_close(&u->appender);
     tail_drop(u);
-    final_base_end(&u->base);
+    base_writer_end(&u->base);
     repository_job_close(&u->job);
 }

@@ -2,9 +2,9 @@
  * lacks, before the member becomes a standby and discards it (demotion.h).
  *
  * It needs no quorum, and any number of members may do it at the same time as the leader archives.
- *   - Applied entries are committed, so they are appended to the log (backfill.h).
+ *   - Applied entries are committed, so they are appended to the log (appender.h).
  *   - If the member has trimmed some of them, or the timeline has no base backup, its state is
- *     stored as a base backup (final_base.h).
+ *     stored as a base backup (base_writer.h).
  *   - The remaining entries become its tail (backup/format/tail.h).
  * All of this goes to a timeline of the member's epoch. If there is none, it starts one with number
  * 0, which is never current. A member with an empty log stores nothing, not even a demotion record.
@@ -20,8 +20,8 @@
 
 #include "backup/format/demotion_record.h"
 #include "backup/format/fetch.h"
-#include "server/node/log_reader.h"
-#include "server/standby/final_base.h"
+#include "server/archiver/appender.h"
+#include "server/archiver/base_writer.h"
 #include "server/standby/role.h"
 
 struct final_upload {
@@ -36,9 +36,8 @@ struct final_upload {
     bool needs_base;
     struct segment end;      /* of the timeline's log, and then of this member's tail */
     struct segment base_end; /* where the log resumes after the newest base backup */
-    struct log_reader *log;
-    struct log_reader_batch batch;
-    struct final_base base;
+    struct appender appender;
+    struct base_writer base;
     struct raft_entry *tail; /* the next segment of the tail; referenced */
     size_t tail_count;
     struct demotion_record record;

@@ -6,9 +6,9 @@
 #define SERVER_STANDBY_INTERNAL_H
 
 #include "proto/entry.h"
+#include "server/archiver/appender.h"
 #include "server/archiver/successor.h"
 #include "server/standby/archive_cursor.h"
-#include "server/standby/backfill.h"
 #include "server/standby/group_check.h"
 #include "server/standby/log_receiver.h"
 #include "server/standby/promotion.h"
@@ -119,7 +119,7 @@ struct standby {
     struct error verdict;       /* why the promotion is refused; unset: it is not */
     bool is_recorded;           /* the record is the current one */
     struct pending_segment pending_segment;
-    struct backfill backfill;
+    struct appender backfill;
 };
 
 static inline bool standby_is_promoting(const struct standby *s)
@@ -176,6 +176,8 @@ bool standby_is_fenced(const struct standby *s);
 bool standby_awaits_fence(const struct standby *s);
 
 bool standby_may_follow_members(const struct standby *s);
+/* ---- backfill.c ---- */
+
 /* Backfills at the end of the archive, if no member responds. Returns whether it has work to do. */
 bool standby_backfill_turn(struct standby *s, uint64_t now_ms);
 

@@ -1,4 +1,4 @@
-/* How a standby follows and backfills the archive. */
+/* How a standby follows the archive. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +16,6 @@
 #include "state/members/epoch.h"
 
 enum {
-    BACKFILL_RETRY_MS = 30000,
     RESCAN_POLLS = 25,    /* empty polls before the timelines and the log are listed again */
     FENCED_POLLS = 3,     /* the same while fenced, when a promotion is imminent */
     RESCAN_MS = 10000,    /* the longest interval, since a promotion may happen at any time */
@@ -487,38 +486,4 @@ bool standby_read_is_idle(const struct standby *s, uint64_t now_ms)
     return log_receiver_is_caught_up(&s->log_receiver) && !standby_is_fenced(s) &&
            s->empty_polls > 0 && !error_is_set(&s->job.last_error) &&
            now_ms < s->scanned_ms + RESCAN_MS;
-}
-
-static bool backfill_run(struct repository_job *job)
-{
-    struct standby *s = job->options.owner;
-    struct segment stored;
-    return backfill_put(s->job.repository, &s->backfill.end, &s->backfill.batch, &stored,
-                        &s->job.error);
-}
-
-/* A promotion continues after a failure, since the new cluster's first base backup has the
- * entries. */
-static void backfill_done(struct repository_job *job, bool ok)
-{
-    struct standby *s = job->options.owner;
-    backfill_end(&s->backfill);
-    s->empty_polls = 0; /* the end of the archive must be confirmed again */
-    if (!ok) {
-        LOG_WARNF("cannot archive the changes that only this standby has",
-                  log_text("why", s->job.error.message));
-        s->backfill_ms = io_now_ms(s->config->io) + BACKFILL_RETRY_MS;
-    }
-}
-
-bool standby_backfill_turn(struct standby *s, uint64_t now_ms)
-{
-    if (s->config->member_count == 0 || log_receiver_follows(&s->log_receiver) ||
-        s->empty_polls == 0 || error_is_set(&s->job.last_error) ||
-        s->cursor.last_index != UINT64_MAX || now_ms < s->backfill_ms)
-        return false;
-    enum backfill_step step = backfill_prepare(&s->backfill, s->config->node, &s->cursor.end);
-    if (step == BACKFILL_READY)
-        repository_job_begin(&s->job, backfill_run, backfill_done);
-    return step != BACKFILL_NOTHING;
 }

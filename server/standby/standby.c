@@ -353,7 +353,7 @@ bool standby_is_idle(const struct standby *s)
 void standby_done(struct standby *s)
 {
     pending_segment_drop(&s->pending_segment);
-    backfill_end(&s->backfill);
+    appender_close(&s->backfill);
     repository_job_close(&s->job);
 }
 
