@@ -85,7 +85,8 @@ struct standby {
     struct silence silence;
     struct repository_job job;
     uint64_t opened_ms;
-    uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */
+    uint64_t at_end_ms;       /* when the archive was last read to its end; 0: not yet */
+    uint64_t head_checked_ms; /* when the timeline records alone were last found unchanged */
     uint64_t wall_ms;
     uint32_t empty_polls;           /* consecutive polls that found no new segment */
     uint32_t gap_polls;             /* the same, while a base backup is beyond the end of the log */
@@ -164,8 +165,9 @@ void succeed_dry_run_begin(struct standby *s);
 /* Reads the next segment into `pending_segment`. standby_read_feed appends it in later turns. */
 void standby_read_begin(struct standby *s, uint64_t now_ms);
 void standby_read_feed(struct standby *s);
-/* Whether polling can pause, because the archive has nothing that members have not already sent. */
-bool standby_read_is_idle(const struct standby *s, uint64_t now_ms);
+/* Returns whether polling can pause, because the archive has nothing that members have not already
+ * sent. It then only watches for a new timeline. */
+bool standby_read_idle_turn(struct standby *s, uint64_t now_ms);
 
 /* Stops following, and refuses clients and promotions until the data directory is deleted. */
 void standby_on_hash_mismatch(struct standby *s);

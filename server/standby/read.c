@@ -16,10 +16,11 @@
 #include "state/members/epoch.h"
 
 enum {
-    RESCAN_POLLS = 25,    /* empty polls before the timelines and the log are listed again */
-    FENCED_POLLS = 3,     /* the same while fenced, when a promotion is imminent */
-    RESCAN_MS = 10000,    /* the longest interval, since a promotion may happen at any time */
-    TRAILING_MS = 10000,  /* how far the archive may normally lag a member */
+    RESCAN_POLLS = 25, /* empty polls before the timelines and the log are listed again */
+    FENCED_POLLS = 3,  /* the same while fenced, when a promotion is imminent */
+    RESCAN_MS = 10000, /* the longest interval, since a promotion may happen at any time */
+    STREAMING_RESCAN_MS = 90000, /* while streaming; only the records are read every RESCAN_MS */
+    TRAILING_MS = 10000,         /* how far the archive may normally lag a member */
     FIRST_SCAN_MS = 5000, /* after this, follow members even if the archive has not responded */
     BATCH_STEP_MS = 500,  /* half the usual interval between segments */
     BATCH_SEGMENTS_MAX = 8,
@@ -481,9 +482,44 @@ bool standby_may_follow_members(const struct standby *s)
     return epoch_of(node_machine_state(node)->applied.term) >= s->epoch_min;
 }
 
-bool standby_read_is_idle(const struct standby *s, uint64_t now_ms)
+static bool head_run(struct repository_job *job)
 {
-    return log_receiver_is_caught_up(&s->log_receiver) && !standby_is_fenced(s) &&
-           s->empty_polls > 0 && !error_is_set(&s->job.last_error) &&
-           now_ms < s->scanned_ms + RESCAN_MS;
+    struct standby *s = job->options.owner;
+    struct timeline_head head;
+    const struct timeline_record *known = &s->cursor.target;
+    if (!timelines_head(job->repository, s->cluster_id, &head, &job->error) ||
+        head.number_max != known->number || head.current.number != known->number ||
+        strcmp(head.current.id.name, known->id.name) != 0)
+        return false;
+    silence_read(&s->silence, job->repository, &known->id);
+    return true;
+}
+
+/* After a change or a failure, a full scan follows at once. */
+static void head_done(struct repository_job *job, bool ok)
+{
+    struct standby *s = job->options.owner;
+    uint64_t now_ms = io_now_ms(s->config->io);
+    silence_read_done(&s->silence, job->began_ms, now_ms);
+    if (ok)
+        s->head_checked_ms = s->responded_ms = now_ms;
+    else
+        s->empty_polls = 0;
+}
+
+bool standby_read_idle_turn(struct standby *s, uint64_t now_ms)
+{
+    if (!log_receiver_is_caught_up(&s->log_receiver) || standby_is_fenced(s) ||
+        s->empty_polls == 0 || error_is_set(&s->job.last_error) ||
+        now_ms >= s->scanned_ms + (s->cursor.last_index == UINT64_MAX && !standby_is_promoting(s)
+                                       ? STREAMING_RESCAN_MS
+                                       : RESCAN_MS))
+        return false;
+    if (now_ms < max_u64(s->scanned_ms, s->head_checked_ms) + RESCAN_MS) {
+        s->job.not_before_ms = now_ms + ROLE_POLL_MS;
+        return true;
+    }
+    silence_read_prepare(&s->silence, true, now_ms);
+    repository_job_begin(&s->job, head_run, head_done);
+    return true;
 }

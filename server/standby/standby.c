@@ -237,11 +237,10 @@ static void follow_step(struct standby *s, uint64_t now_ms)
         return; /* the end of the archive may never come, but members can be followed again */
     if (rejoin_turn(s, now_ms))
         return;
-    if (standby_read_is_idle(s, now_ms))
-        s->job.not_before_ms = now_ms + ROLE_POLL_MS;
-    else if (standby_backfill_turn(s, now_ms) || late_join_turn(s, now_ms))
+    if (standby_read_idle_turn(s, now_ms) || standby_backfill_turn(s, now_ms) ||
+        late_join_turn(s, now_ms))
         return;
-    else if (promotion_is_due(s, now_ms))
+    if (promotion_is_due(s, now_ms))
         role_advance(s, now_ms);
     else
         standby_read_begin(s, now_ms);
