@@ -10,7 +10,8 @@
  *      alive. If another cluster has superseded this one, it raises the fence, which stops writes.
  *   2. In each new term, it finds the end of the archived log, and checks that its own log contains
  *      it (scan.c, ship.c).
- *   3. It uploads committed entries in segments of one second or 1 MiB (ship.c).
+ *   3. It uploads committed entries in segments of one second or 1 MiB (ship.c, appender.h), and
+ *      packs older segments into bundles (bundler.c).
  *   4. It records its progress in a replication slot, through Raft (slot_turn,
  *      state/machine/slot.h). Every member retains the log after the slot, so any of them can
  *      continue as the next leader.
