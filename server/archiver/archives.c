@@ -90,6 +90,7 @@ static void archives_free(void *self)
 }
 
 const struct component_ops archives_component = {
+    .may_hang = true,
     .turn_end = archives_turn_end,
     .stop = archives_stop_jobs,
     .is_idle = archives_are_idle,

@@ -171,6 +171,7 @@ static void role_manager_free(void *self)
 }
 
 const struct component_ops role_manager_component = {
+    .may_hang = true,
     .turn_end = role_manager_turn_end,
     .stop = role_manager_stop,
     .is_idle = role_manager_is_idle,

@@ -257,6 +257,7 @@ static void roll_forward_free(void *self)
 }
 
 const struct component_ops roll_forward_component = {
+    .may_hang = true,
     .turn_end = roll_forward_turn_end,
     .stop = roll_forward_stop,
     .is_idle = roll_forward_is_idle,

@@ -554,6 +554,7 @@ static void witness_free(void *self)
 }
 
 const struct component_ops witness_component = {
+    .may_hang = true,
     .turn_end = witness_turn_end,
     .stop = witness_stop,
     .is_idle = witness_is_idle,

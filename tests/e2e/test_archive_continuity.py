@@ -71,3 +71,23 @@ def test_a_hung_file_system_does_not_block_a_shutdown():
         node.wait_for("exiting without waiting for a repository operation")
         disk.send("release")  # unlike NFS, FUSE makes even a dying process wait for the response
         assert node.wait_exit() == STOPPED
+
+
+def test_a_hung_file_system_does_not_block_the_shutdown_of_a_forced_member():
+    """It reads the archive before it starts, in a component that other members do not have."""
+    with FaultFs() as disk, Cluster(1) as cluster:
+        node = cluster.nodes[0]
+        node.flags += ["--backup-repository", f"file://{disk.backing}"]  # archiving needs hard links
+        wait_archived(cluster.start())
+        node.stop()
+        node.flags[-1] = f"file://{disk.mount}"
+        node.flags += ["--force-new-cluster", "--backup-shutdown-timeout", "200ms"]
+        disk.send("hold open *")
+        node.start()
+        try:
+            disk.send("await")
+            node.signal(signal.SIGTERM)
+            node.wait_for("exiting without waiting for a repository operation")
+        finally:
+            disk.send("release")
+        assert node.wait_exit() == STOPPED

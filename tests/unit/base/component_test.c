@@ -42,8 +42,13 @@ static void fake_free(void *self)
     record(self, 'f');
 }
 
-static const struct component_ops ops = { fake_turn_end, fake_stop, fake_drain, fake_is_idle,
-                                          fake_free };
+static const struct component_ops ops = {
+    .turn_end = fake_turn_end,
+    .stop = fake_stop,
+    .drain = fake_drain,
+    .is_idle = fake_is_idle,
+    .free = fake_free,
+};
 
 Test(component, only_open_components_are_called_and_in_order)
 {
