@@ -1,20 +1,16 @@
+/* A treap (Seidel and Aragon, "Randomized search trees", 1996): a search tree by deadline, which
+ * stays balanced because it is also a heap by random rank. It has one node per deadline, so under
+ * load, when many requests share a millisecond, few of them change its shape.
+ *
+ * A pairing heap is faster on average, but one removal may visit every timer, which took 33 ms for
+ * 140,000 of them (I10). */
 #include "base/timer.h"
-
-#include <stdlib.h>
 
 #include "base/assert.h"
 
-enum { CAPACITY_MIN = 64 };
-
-void timer_heap_init(struct timer_heap *h, size_t count_max)
+void timer_heap_init(struct timer_heap *h, uint64_t seed)
 {
-    *h = (struct timer_heap){ .count_max = count_max, .wake_ms = UINT64_MAX };
-}
-
-void timer_heap_done(struct timer_heap *h)
-{
-    free(h->timers);
-    timer_heap_init(h, h->count_max);
+    *h = (struct timer_heap){ .ranks = prng_seeded(seed), .wake_ms = UINT64_MAX };
 }
 
 void timer_init(struct timer *t, timer_fn *fn, void *owner)
@@ -22,81 +18,114 @@ void timer_init(struct timer *t, timer_fn *fn, void *owner)
     *t = (struct timer){ .fn = fn, .owner = owner };
 }
 
-static void place(struct timer_heap *h, struct timer *t, size_t i)
+static void attach(struct timer **link, struct timer *t)
 {
-    h->timers[i] = t;
-    t->heap_i = i;
+    *link = t;
+    if (t)
+        t->link = link;
 }
 
-static bool is_before(const struct timer *a, const struct timer *b)
+/* Divides `tree` into the two subtrees of `t`. */
+static void split(struct timer *tree, struct timer *t)
 {
-    return a->deadline_ms < b->deadline_ms ||
-           (a->deadline_ms == b->deadline_ms && a->order < b->order);
-}
-
-static void sift_up(struct timer_heap *h, size_t i)
-{
-    struct timer *t = h->timers[i];
-    while (i > 1 && is_before(t, h->timers[i / 2])) {
-        place(h, h->timers[i / 2], i);
-        i /= 2;
+    struct timer **earlier = &t->earlier, **later = &t->later;
+    while (tree) {
+        if (tree->deadline_ms < t->deadline_ms) {
+            attach(earlier, tree);
+            earlier = &tree->later;
+            tree = tree->later;
+        } else {
+            attach(later, tree);
+            later = &tree->earlier;
+            tree = tree->earlier;
+        }
     }
-    place(h, t, i);
+    *earlier = *later = NULL;
 }
 
-static void sift_down(struct timer_heap *h, size_t i)
+/* Joins two trees, either of which may be empty, and attaches the result to `link`. */
+static void join(struct timer **link, struct timer *earlier, struct timer *later)
 {
-    struct timer *t = h->timers[i];
-    for (size_t child = 2 * i; child <= h->count; child = 2 * i) {
-        if (child < h->count && is_before(h->timers[child + 1], h->timers[child]))
-            child++;
-        if (is_before(t, h->timers[child]))
-            break;
-        place(h, h->timers[child], i);
-        i = child;
+    while (earlier && later) {
+        if (earlier->rank > later->rank) {
+            attach(link, earlier);
+            link = &earlier->later;
+            earlier = earlier->later;
+        } else {
+            attach(link, later);
+            link = &later->earlier;
+            later = later->earlier;
+        }
     }
-    place(h, t, i);
+    attach(link, earlier ? earlier : later);
 }
 
-static bool heap_grow(struct timer_heap *h)
+static void tree_insert(struct timer_heap *h, struct timer *t)
 {
-    size_t capacity = h->capacity ? h->capacity * 2 : CAPACITY_MIN;
-    struct timer **timers = realloc(h->timers, (capacity + 1) * sizeof(struct timer *));
-    if (!timers)
-        return false;
-    h->timers = timers;
-    h->capacity = capacity;
-    return true;
+    t->rank = (uint32_t)prng_next(&h->ranks);
+    struct timer **link = &h->root;
+    while (*link && (*link)->rank > t->rank)
+        link = (*link)->deadline_ms < t->deadline_ms ? &(*link)->later : &(*link)->earlier;
+    split(*link, t);
+    attach(link, t);
 }
 
-bool timer_heap_set(struct timer_heap *h, struct timer *t, uint64_t deadline_ms)
+/* The next timer with the same deadline, if there is one, takes its place. */
+static void tree_remove(struct timer *t)
 {
-    bool is_new = t->heap_i == 0;
-    if (is_new && (h->count >= h->count_max || (h->count >= h->capacity && !heap_grow(h))))
-        return false;
-    if (is_new)
-        place(h, t, ++h->count);
+    ASSERT(*t->link == t);
+    if (list_is_empty(&t->ring)) {
+        join(t->link, t->earlier, t->later);
+    } else {
+        struct timer *next = LIST_ENTRY(t->ring.next, struct timer, ring);
+        next->rank = t->rank;
+        attach(&next->earlier, t->earlier);
+        attach(&next->later, t->later);
+        attach(t->link, next);
+    }
+    t->link = NULL;
+}
+
+static struct timer *find(const struct timer_heap *h, uint64_t deadline_ms)
+{
+    struct timer *t = h->root;
+    while (t && t->deadline_ms != deadline_ms)
+        t = t->deadline_ms < deadline_ms ? t->later : t->earlier;
+    return t;
+}
+
+static struct timer *earliest(const struct timer_heap *h)
+{
+    struct timer *t = h->root;
+    while (t && t->earlier)
+        t = t->earlier;
+    return t;
+}
+
+void timer_heap_set(struct timer_heap *h, struct timer *t, uint64_t deadline_ms)
+{
+    timer_heap_cancel(h, t);
     /* During a run, never sort ahead of a timer that is due but has not fired yet. */
     t->deadline_ms = deadline_ms > h->running_ms ? deadline_ms : h->running_ms;
     t->order = h->order_next++;
-    sift_up(h, t->heap_i);
-    sift_down(h, t->heap_i);
-    return true;
+    t->is_set = true;
+    list_init(&t->ring);
+    struct timer *first = find(h, t->deadline_ms);
+    if (first)
+        list_push_back(&first->ring, &t->ring);
+    else
+        tree_insert(h, t);
 }
 
 void timer_heap_cancel(struct timer_heap *h, struct timer *t)
 {
-    size_t i = t->heap_i;
-    if (i == 0)
+    if (!timer_is_set(t))
         return;
-    ASSERT(i <= h->count && h->timers[i] == t);
-    t->heap_i = 0;
-    struct timer *last = h->timers[h->count--];
-    if (last == t)
-        return;
-    place(h, last, i);
-    sift_up(h, i);
-    sift_down(h, last->heap_i);
+    ASSERT(h->root);
+    if (t->link)
+        tree_remove(t);
+    list_remove(&t->ring);
+    t->is_set = false;
 }
 
 void timer_heap_wake_at(struct timer_heap *h, uint64_t deadline_ms)
@@ -107,7 +136,8 @@ void timer_heap_wake_at(struct timer_heap *h, uint64_t deadline_ms)
 
 uint64_t timer_heap_next_ms(const struct timer_heap *h)
 {
-    uint64_t timer_ms = h->count == 0 ? UINT64_MAX : h->timers[1]->deadline_ms;
+    const struct timer *t = earliest(h);
+    uint64_t timer_ms = t ? t->deadline_ms : UINT64_MAX;
     return timer_ms < h->wake_ms ? timer_ms : h->wake_ms;
 }
 
@@ -121,8 +151,8 @@ void timer_heap_run(struct timer_heap *h, uint64_t now_ms)
     h->running_ms = now_ms;
     if (h->wake_ms <= now_ms)
         h->wake_ms = UINT64_MAX;
-    while (h->count > 0 && h->timers[1]->deadline_ms <= now_ms && h->timers[1]->order < order_end) {
-        struct timer *t = h->timers[1];
+    struct timer *t;
+    while ((t = earliest(h)) && t->deadline_ms <= now_ms && t->order < order_end) {
         timer_heap_cancel(h, t);
         t->fn(t->owner);
     }

@@ -304,22 +304,24 @@ void grpc_call_reject(struct grpc_call *call, const struct http2_refusal *refusa
         http2_stream_refuse(&call->stream, refusal);
 }
 
-bool grpc_call_set_timer(struct grpc_call *call)
+void grpc_call_set_timer(struct grpc_call *call)
 {
     uint64_t at_ms = call->deadline_ms;
     if (call->anonymous_until_ms != 0 && call->anonymous_until_ms < at_ms)
         at_ms = call->anonymous_until_ms;
-    if (at_ms == UINT64_MAX || (call->timer.heap_i != 0 && call->timer.deadline_ms <= at_ms))
-        return true;
-    return io_timer_set(call->server->options.io, &call->timer, at_ms);
+    if (at_ms == UINT64_MAX || (timer_is_set(&call->timer) && call->timer.deadline_ms <= at_ms))
+        return;
+    io_timer_set(call->server->options.io, &call->timer, at_ms);
 }
 
 /* By now the member may know that the credentials are valid, or that none are needed. If not,
  * UNAVAILABLE makes etcd's clients reopen the stream with their current token. */
 static void on_anonymous_deadline(struct grpc_call *call)
 {
-    if (grpc_call_reidentify(call) && call->anonymous_until_ms == 0 && grpc_call_set_timer(call))
+    if (grpc_call_reidentify(call) && call->anonymous_until_ms == 0) {
+        grpc_call_set_timer(call);
         return;
+    }
     call->server->counters.calls_anonymous++;
     grpc_call_reject(
         call,
@@ -339,7 +341,10 @@ static bool deadline_is_postponed(struct grpc_call *call)
     uint64_t now_us = io->ops->now_us(io);
     if (server->deadlines_end_us == 0)
         server->deadlines_end_us = now_us + CONN_FLUSH_US;
-    return now_us >= server->deadlines_end_us && io_timer_set(io, &call->timer, io_now_ms(io) + 1);
+    if (now_us < server->deadlines_end_us)
+        return false;
+    io_timer_set(io, &call->timer, io_now_ms(io) + 1);
+    return true;
 }
 
 /* The response may arrive just before the client's own timer fires. etcd's Go client would take

@@ -145,8 +145,8 @@ bool grpc_call_has_anonymous_limit(const struct grpc_call *call);
 /* Ends a call whose message exceeds that limit. */
 void grpc_call_refuse_anonymous(struct grpc_call *call);
 
-/* Sets the timer for the call's earliest deadline. Returns false if the loop is out of timers. */
-bool grpc_call_set_timer(struct grpc_call *call);
+/* Sets the timer for the call's earliest deadline. */
+void grpc_call_set_timer(struct grpc_call *call);
 void grpc_call_on_deadline(void *owner);
 
 /* Tracks upload progress, since a stalled upload holds memory that other clients need. */

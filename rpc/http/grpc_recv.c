@@ -673,10 +673,8 @@ static void on_batch_end(void *owner)
         if (call->message_borrowed)
             message_keep(call);
         grpc_call_track_upload(call);
-        if (!call->stream.finished && !grpc_call_set_timer(call)) {
-            server->counters.calls_refused++;
-            grpc_call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED, "too many timers");
-        }
+        if (!call->stream.finished)
+            grpc_call_set_timer(call);
     }
 }
 

@@ -206,7 +206,7 @@ struct loop {
     struct list waiting;
     struct list cancels;
     struct timer_heap timers;
-    struct timer_heap backoffs; /* accept backoff timers; not counted in timer_count_max */
+    struct timer_heap backoffs; /* accept backoff timers, which run even while closing */
     struct loop_jobs jobs;
     struct loop_counters counters;
 };

@@ -55,13 +55,11 @@ uint64_t loop_random(struct io *io)
     return value;
 }
 
-static bool loop_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
+static void loop_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
 {
     struct loop *l = loop_of(io);
-    if (!l->closing && timer_heap_set(&l->timers, t, deadline_ms))
-        return true;
-    l->counters.timers_refused++;
-    return false;
+    if (!l->closing)
+        timer_heap_set(&l->timers, t, deadline_ms);
 }
 
 static void loop_timer_cancel(struct io *io, struct timer *t)
@@ -135,8 +133,6 @@ static const char *option_out_of_bounds(const struct loop_options *o)
 {
     if (!is_within(o->op_count_max, LOOP_OPS_MIN, LOOP_OPS_MAX))
         return "op_count_max";
-    if (o->timer_count_max == 0)
-        return "timer_count_max";
     if (!is_within(o->recv_buffer_count, 1, LOOP_BUFFERS_MAX) ||
         (o->recv_buffer_count & (o->recv_buffer_count - 1)) != 0)
         return "recv_buffer_count";
@@ -158,7 +154,6 @@ struct loop_options loop_options_offline(uint32_t remote_threads)
 {
     struct loop_options options = {
         .op_count_max = 64,
-        .timer_count_max = 64,
         .recv_buffer_count = 1,
         .recv_buffer_bytes = 4096,
         .is_offline = true,
@@ -170,8 +165,7 @@ struct loop_options loop_options_offline(uint32_t remote_threads)
 
 uint64_t loop_memory_bytes(const struct loop_options *options)
 {
-    uint64_t timers = ((uint64_t)options->timer_count_max + options->op_count_max) * sizeof(void *);
-    return sizeof(struct loop) + options->op_count_max * sizeof(struct loop_op) + timers +
+    return sizeof(struct loop) + options->op_count_max * sizeof(struct loop_op) +
            engine_wanted(options)->memory_bytes(options);
 }
 
@@ -219,8 +213,8 @@ enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *optio
     l->options = *options;
     list_init(&l->waiting);
     list_init(&l->cancels);
-    timer_heap_init(&l->timers, options->timer_count_max);
-    timer_heap_init(&l->backoffs, options->op_count_max);
+    timer_heap_init(&l->timers, options->is_offline ? 0 : loop_random(&l->io));
+    timer_heap_init(&l->backoffs, 0);
     enum loop_err err = loop_fill(l, error);
     if (err != LOOP_OK) {
         loop_close(l);
@@ -353,8 +347,6 @@ void loop_close(struct loop *l)
     loop_jobs_close(l);
     if (l->engine)
         l->engine->close(l);
-    timer_heap_done(&l->timers);
-    timer_heap_done(&l->backoffs);
     free(l->ops);
     free(l);
 }

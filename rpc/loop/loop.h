@@ -8,9 +8,8 @@
  * Owner:    the caller.
  * Thread:   the one that opened the loop.
  * Bounds:   see loop_options. Op slots have generations, so a late completion never affects a newer
- *           operation in the same slot. Operations beyond op_count_max and timers beyond
- *           timer_count_max are rejected and counted. Connections and received bytes wait in the
- *           kernel until the loop gets to them.
+ *           operation in the same slot. Operations beyond op_count_max are rejected and counted.
+ *           Connections and received bytes wait in the kernel until the loop gets to them.
  * Idle:     the thread sleeps until a completion or timer is due; there are no periodic
  *           wake-ups. */
 #ifndef RPC_LOOP_LOOP_H
@@ -42,8 +41,7 @@ enum loop_engine_choice {
 
 struct loop_options {
     enum loop_engine_choice engine;
-    uint32_t op_count_max; /* operations in flight, [64, 1 << 20] */
-    uint32_t timer_count_max;
+    uint32_t op_count_max;                 /* operations in flight, [64, 1 << 20] */
     uint32_t recv_buffer_count;            /* power of two, [1, 32768]; shared by all connections */
     uint32_t recv_buffer_bytes;            /* [16, 1 << 20] */
     uint32_t thread_counts[IO_POOL_COUNT]; /* at most, for jobs; [1, 64] per pool */
@@ -60,7 +58,6 @@ struct loop_counters {
     uint64_t completions;
     uint64_t completions_late;    /* dropped because the operation had already finished */
     uint64_t operations_refused;  /* because of op_count_max */
-    uint64_t timers_refused;      /* because of timer_count_max */
     uint64_t submissions_full;    /* times the submission queue filled up within a turn */
     uint64_t transfers_short;     /* sends and writes that took more than one request */
     uint64_t recv_without_buffer; /* receives that found no free buffer in the ring */
@@ -74,7 +71,7 @@ struct loop_counters {
 struct loop_options loop_options_offline(uint32_t remote_threads);
 
 /* Returns the maximum memory use of a loop with these options, for the startup total (I8). It
- * covers operations, timers, rings and receive buffers, but not thread stacks. */
+ * covers operations, rings and receive buffers, but not thread stacks. */
 uint64_t loop_memory_bytes(const struct loop_options *options);
 
 /* On failure, `error` names the missing operation or the failed call. On success, it explains why

@@ -219,15 +219,12 @@ static void accept_on_backoff_end(void *owner)
     loop_op_requeue(op->body.backoff.loop, op);
 }
 
-static void accept_back_off(struct loop *l, struct loop_op *op, int32_t result)
+static void accept_back_off(struct loop *l, struct loop_op *op)
 {
     struct loop_backoff *backoff = &op->body.backoff;
     backoff->loop = l;
     timer_init(&backoff->timer, accept_on_backoff_end, op);
-    if (!timer_heap_set(&l->backoffs, &backoff->timer, l->now_ms + LOOP_ACCEPT_BACKOFF_MS)) {
-        loop_op_finish(l, op, result);
-        return;
-    }
+    timer_heap_set(&l->backoffs, &backoff->timer, l->now_ms + LOOP_ACCEPT_BACKOFF_MS);
     op->state = LOOP_OP_BACKOFF;
     l->counters.accept_pauses++;
 }
@@ -262,7 +259,7 @@ void loop_accept_on_result(struct loop *l, struct loop_op *op, int32_t result)
     if (accept_is_fatal(result))
         loop_op_finish(l, op, result);
     else
-        accept_back_off(l, op, result);
+        accept_back_off(l, op);
 }
 
 /* ---- connect ---- */

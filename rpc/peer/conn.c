@@ -17,10 +17,10 @@ static const char no_response[] = "the member is not responding";
 
 /* ---- lifecycle ---- */
 
-static bool conn_timer_set(struct peer_conn *c, uint32_t after_ms)
+static void conn_timer_set(struct peer_conn *c, uint32_t after_ms)
 {
     struct io *io = c->net->options.io;
-    return io_timer_set(io, &c->timer, io_now_ms(io) + after_ms);
+    io_timer_set(io, &c->timer, io_now_ms(io) + after_ms);
 }
 
 static bool is_to_source(const struct peer_conn *c)
@@ -82,8 +82,7 @@ static void conn_tick(struct peer_conn *c)
     c->has_input = false;
     if (is_link && !c->ping_waiting)
         conn_ping(c);
-    if (!conn_timer_set(c, PEER_TICK_MS))
-        peer_conn_fail(c, no_memory);
+    conn_timer_set(c, PEER_TICK_MS);
 }
 
 static void conn_on_timer(void *owner)
@@ -135,19 +134,15 @@ struct peer_conn *peer_conn_new(struct peer_net *net, int fd, struct wire_filter
     list_init(&c->done_link);
     c->stream.remote = &c->from;
     c->stream.on_ciphertext = peer_accept_on_ciphertext;
-    if (!conn_timer_set(c, net->options.handshake_timeout_ms))
-        goto fail;
     if (wire_recv(&c->stream, conn_on_recv, c) < 0) {
-        io_timer_cancel(io, &c->timer);
-        goto fail;
+        wire_close(&c->stream);
+        free(c);
+        return NULL;
     }
+    conn_timer_set(c, net->options.handshake_timeout_ms);
     c->receiving = true;
     list_push_back(&net->conns, &c->link);
     return c;
-fail:
-    wire_close(&c->stream);
-    free(c);
-    return NULL;
 }
 
 static void out_free(struct peer_conn *c, struct peer_out *out)
@@ -266,8 +261,7 @@ void peer_conn_up(struct peer_conn *c)
     wire_prioritize(&c->stream);
     if (!c->is_dialled)
         peer_accept_on_up(c);
-    if (!conn_timer_set(c, PEER_TICK_MS))
-        peer_conn_fail(c, no_memory);
+    conn_timer_set(c, PEER_TICK_MS);
 }
 
 /* ---- sending ---- */
@@ -369,7 +363,9 @@ static void final_frame_sent(struct peer_conn *c)
     struct io *io = c->net->options.io;
     bool is_queued =
         io->ops->unacknowledged_bytes && io->ops->unacknowledged_bytes(io, c->stream.fd) > 0;
-    if (!is_queued || !conn_timer_set(c, LINGER_MS))
+    if (is_queued)
+        conn_timer_set(c, LINGER_MS);
+    else
         peer_conn_fail(c, rejected_by_us);
 }
 
@@ -463,8 +459,8 @@ void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum p
 void peer_conn_send_final(struct peer_conn *c, struct peer_out *out)
 {
     c->state = PEER_CONN_CLOSING;
-    bool has_timer = conn_timer_set(c, c->net->options.handshake_timeout_ms);
-    if (!peer_conn_queue(c, out) || !has_timer)
+    conn_timer_set(c, c->net->options.handshake_timeout_ms);
+    if (!peer_conn_queue(c, out))
         peer_conn_fail(c, no_memory);
 }
 

@@ -88,9 +88,9 @@ static int64_t sample_take(struct auto_compaction *c, int64_t revision)
     return oldest;
 }
 
-static bool timer_renew(struct auto_compaction *c)
+static void timer_renew(struct auto_compaction *c)
 {
-    return io_timer_set(c->io, &c->timer, io_now_ms(c->io) + interval_ms(c));
+    io_timer_set(c->io, &c->timer, io_now_ms(c->io) + interval_ms(c));
 }
 
 static void on_timer(void *owner)
@@ -101,10 +101,10 @@ static void on_timer(void *owner)
         compact(c, revision - (int64_t)c->retention);
     else
         compact(c, sample_take(c, revision));
-    IGNORE(!timer_renew(c), "the timer just freed its heap slot");
+    timer_renew(c);
 }
 
-bool auto_compaction_open(struct auto_compaction *c, struct io *io, struct node *node,
+void auto_compaction_open(struct auto_compaction *c, struct io *io, struct node *node,
                           const struct keyspace *keyspace, bool by_revision, uint64_t retention)
 {
     *c = (struct auto_compaction){ .io = io,
@@ -113,7 +113,8 @@ bool auto_compaction_open(struct auto_compaction *c, struct io *io, struct node 
                                    .by_revision = by_revision,
                                    .retention = retention };
     timer_init(&c->timer, on_timer, c);
-    return retention == 0 || timer_renew(c);
+    if (retention != 0)
+        timer_renew(c);
 }
 
 static void auto_compaction_stop(void *self)

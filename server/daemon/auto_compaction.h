@@ -26,8 +26,8 @@ struct auto_compaction {
     uint8_t command[32];
 };
 
-/* A retention of 0 disables automatic compaction. Returns false if no timer is available. */
-bool auto_compaction_open(struct auto_compaction *c, struct io *io, struct node *node,
+/* A retention of 0 disables automatic compaction. */
+void auto_compaction_open(struct auto_compaction *c, struct io *io, struct node *node,
                           const struct keyspace *keyspace, bool by_revision, uint64_t retention);
 extern const struct component_ops auto_compaction_component;
 

@@ -364,8 +364,6 @@ static const struct metric metrics[] = {
       "I/O operations completed." },
     { "holdfast_loop_operations_refused_total", COUNTER, AT(loop.operations_refused),
       "I/O operations refused because too many were in flight." },
-    { "holdfast_loop_timers_refused_total", COUNTER, AT(loop.timers_refused),
-      "Timers refused because too many were set." },
     { "holdfast_loop_recv_without_buffer_total", COUNTER, AT(loop.recv_without_buffer),
       "Receives that found all shared buffers in use." },
     { "holdfast_loop_accept_pauses_total", COUNTER, AT(loop.accept_pauses),

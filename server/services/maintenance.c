@@ -159,8 +159,10 @@ static void defragment_respond(void *owner)
     struct node *node = d->call->api->options.node;
     struct io *io = d->call->api->options.io;
     if (machine_alarm_is_on(node_alarms(node), node_status(node).member_id, MACHINE_ALARM_DISK) &&
-        d->polls++ < DISK_POLLS_MAX && io_timer_set(io, &d->timer, io_now_ms(io) + DISK_POLL_MS))
+        d->polls++ < DISK_POLLS_MAX) {
+        io_timer_set(io, &d->timer, io_now_ms(io) + DISK_POLL_MS);
         return;
+    }
     /* etcd's responses to this and to MoveLeader have no header. */
     Etcdserverpb__DefragmentResponse response = ETCDSERVERPB__DEFRAGMENT_RESPONSE__INIT;
     api_call_reply(d->call, &response.base);

@@ -31,9 +31,9 @@ static uint64_t random_none(struct io *io)
     return 4; /* arbitrary, but the same in every run */
 }
 
-static bool timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
+static void timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
 {
-    return timer_heap_set(&of(io)->timers, t, deadline_ms);
+    timer_heap_set(&of(io)->timers, t, deadline_ms);
 }
 
 static void timer_cancel(struct io *io, struct timer *t)
@@ -223,13 +223,12 @@ static const struct io_ops ops = {
 void file_io_init(struct file_io *f)
 {
     *f = (struct file_io){ .io = { .ops = &ops }, .listed_fd = -1 };
-    timer_heap_init(&f->timers, 64);
+    timer_heap_init(&f->timers, 0);
 }
 
 void file_io_done(struct file_io *f)
 {
     ASSERT(f->waiting_count == 0);
-    timer_heap_done(&f->timers);
 }
 
 void file_io_run(struct file_io *f)

@@ -173,7 +173,6 @@ def test_attack(node, name, attacker):
     print(f"\n{name}, {attacker}: p99 {latencies[len(latencies) * 99 // 100] * 1000:.0f} ms,"
           f" {(peak - before) // MB} MiB")
     wait_until(lambda: metric(node, "holdfast_connections_open") < 10, "connections outlive their clients")
-    assert metric(node, "holdfast_loop_timers_refused_total") == 0
     skip_if_sanitized()
     assert peak - before < (USER_BYTES if attacker in PASSWORDS else ANONYMOUS_BYTES)
 

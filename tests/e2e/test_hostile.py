@@ -55,7 +55,6 @@ def scenario(node):
     with AttackScenario(node) as scenario:
         yield scenario
     wait_until(lambda: metric(node, "holdfast_calls_open") == 0, "calls outlive their connections")
-    assert metric(node, "holdfast_loop_timers_refused_total") == 0
 
 
 # ---- caps ----

@@ -209,7 +209,7 @@ static void on_chunk(void *owner, struct slice bytes)
 static void wait_begin(struct backup *b)
 {
     uint64_t pause_ms = 1 + prng_below(&b->rng, PAUSE_MAX_MS);
-    ASSERT(io_timer_set(b->io, &b->timer, io_now_ms(b->io) + pause_ms));
+    io_timer_set(b->io, &b->timer, io_now_ms(b->io) + pause_ms);
 }
 
 static void on_done(void *owner, struct sim_call *call)

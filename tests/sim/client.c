@@ -48,7 +48,7 @@ static void notify_finished(struct sim_client *c)
 static void timer_move(struct sim_client *c, uint64_t delay_ms)
 {
     struct io *io = c->options.io;
-    ASSERT(io_timer_set(io, &c->timer, io_now_ms(io) + delay_ms));
+    io_timer_set(io, &c->timer, io_now_ms(io) + delay_ms);
 }
 
 static void conn_break(struct sim_client *c)
@@ -333,8 +333,7 @@ bool sim_client_call(struct sim_client *c, struct sim_call *call)
     if (c->closing || c->call_count >= c->options.calls_max)
         return false;
     call_reset(c, call);
-    if (!io_timer_set(io, &call->timer, call->began_ms + call->timeout_ms))
-        return false;
+    io_timer_set(io, &call->timer, call->began_ms + call->timeout_ms);
     c->call_count++;
     list_push_back(&c->waiting, &call->link);
     if (c->state == SIM_UP && !c->goaway) {

@@ -85,8 +85,8 @@ struct sim_client_options {
 /* Returns NULL if memory runs out or the options are out of bounds. */
 struct sim_client *sim_client_open(const struct sim_client_options *options);
 
-/* Starts a call. Returns false, and never runs `done`, if calls_max are in flight, no timer is
- * available or the client is closing. */
+/* Starts a call. Returns false, and never runs `done`, if calls_max are in flight or the client is
+ * closing. */
 bool sim_client_call(struct sim_client *c, struct sim_call *call) MUST_USE;
 
 /* Finishes the calls in flight as unknown or not sent, then frees the client and runs `fn`. */

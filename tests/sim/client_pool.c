@@ -44,7 +44,7 @@ void pool_client_pause(struct pool_client *c, uint64_t max_ms)
 {
     struct io *io = c->pool->io;
     if (!c->pool->is_closing)
-        ASSERT(io_timer_set(io, &c->timer, io_now_ms(io) + 1 + prng_below(&c->rng, max_ms)));
+        io_timer_set(io, &c->timer, io_now_ms(io) + 1 + prng_below(&c->rng, max_ms));
 }
 
 static void on_closed(void *owner)

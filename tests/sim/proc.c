@@ -124,12 +124,11 @@ static void wake_for_timers(struct sim_proc *p)
         sim_proc_wake(p, sim_us_of(p, next_ms));
 }
 
-static bool proc_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
+static void proc_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
 {
     struct sim_proc *p = proc_of(io);
-    bool is_set = timer_heap_set(&p->timers, t, deadline_ms);
+    timer_heap_set(&p->timers, t, deadline_ms);
     wake_for_timers(p);
-    return is_set;
 }
 
 static void proc_timer_cancel(struct io *io, struct timer *t)
@@ -669,7 +668,7 @@ struct sim_proc *sim_proc_new(struct sim_host *host, void (*turn_end)(void *owne
     p->pages = sim_rng(p->sim, SIM_RNG_PAGES, host->index, host->start_count);
     p->random = sim_rng(p->sim, SIM_RNG_RANDOM, host->index, host->start_count);
     event_init(&p->wake, on_wake, p);
-    timer_heap_init(&p->timers, PROC_TIMERS_MAX);
+    timer_heap_init(&p->timers, 0);
     list_init(&p->ready);
     list_init(&p->jobs_waiting);
     for (size_t i = 0; i < PROC_JOBS; i++) {
@@ -691,7 +690,6 @@ void sim_proc_free(struct sim_proc *p)
 {
     ASSERT(p->ops_live == 0);
     event_cancel(&p->sim->events, &p->wake);
-    timer_heap_done(&p->timers);
     for (uint32_t i = 0; i < p->op_count; i++)
         free(p->ops[i]);
     free(p->ops);

@@ -5,7 +5,7 @@
  * operations are rejected and those in flight fail immediately; sim_proc_drain relies on this to
  * make the process's objects close themselves.
  *
- * Owner: its host. Bounds: PROC_OPS_MAX, PROC_TIMERS_MAX, PROC_FDS_MAX. */
+ * Owner: its host. Bounds: PROC_OPS_MAX, PROC_FDS_MAX. */
 #ifndef TESTS_SIM_PROC_H
 #define TESTS_SIM_PROC_H
 
@@ -15,7 +15,6 @@
 
 enum {
     PROC_OPS_MAX = 1 << 16,
-    PROC_TIMERS_MAX = 1 << 18,
     PROC_FDS_MAX = 1 << 14,
     PROC_JOBS = 4, /* concurrent jobs, like holdfastd's worker threads */
 };

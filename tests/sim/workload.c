@@ -68,7 +68,7 @@ static void endpoint_leave(struct workload_process *p)
 static void process_pause(struct workload_process *p, uint64_t pause_ms)
 {
     struct io *io = p->workload->options.io;
-    ASSERT(io_timer_set(io, &p->timer, io_now_ms(io) + pause_ms));
+    io_timer_set(io, &p->timer, io_now_ms(io) + pause_ms);
 }
 
 /* Schedules the next operation. Always pauses after an error, to avoid a busy loop when every

@@ -12,8 +12,8 @@
  * Lifetime: the workload and its history are valid until workload_close runs its callback.
  * Thread:   the event loop. Random choices depend only on the seed, so the same responses at the
  *           same times produce the same operations.
- * Bounds:   ops_max recorded operations, after which no more are started. Two timers per process
- *           and one per connection; group_count * endpoint_count connections. */
+ * Bounds:   ops_max recorded operations, after which no more are started. There are
+ *           group_count * endpoint_count connections. */
 #ifndef TESTS_SIM_WORKLOAD_H
 #define TESTS_SIM_WORKLOAD_H
 

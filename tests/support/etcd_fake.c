@@ -408,7 +408,7 @@ static void pending_wait(struct pending *h)
 {
     struct io *io = h->fake->options.io;
     uint64_t delay_ms = prng_below(&h->fake->rng, DELAY_MS);
-    cr_assert(io_timer_set(io, &h->timer, io_now_ms(io) + delay_ms));
+    io_timer_set(io, &h->timer, io_now_ms(io) + delay_ms);
 }
 
 static void on_pending_timer(void *owner)

@@ -150,9 +150,9 @@ static uint64_t fake_random(struct io *io)
     return prng_next(&fake(io)->rng);
 }
 
-static bool fake_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
+static void fake_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
 {
-    return timer_heap_set(&fake(io)->timers, t, deadline_ms);
+    timer_heap_set(&fake(io)->timers, t, deadline_ms);
 }
 
 static void fake_timer_cancel(struct io *io, struct timer *t)
@@ -524,7 +524,7 @@ struct fake_io *fake_io_new(uint64_t seed)
     f->disk = fake_disk_new();
     f->rng = prng_seeded(seed);
     f->now_ms = 1;
-    timer_heap_init(&f->timers, FAKE_IO_TIMERS_MAX);
+    timer_heap_init(&f->timers, 0);
     list_init(&f->jobs_to_run);
     list_init(&f->jobs_done);
     return f;
@@ -533,7 +533,6 @@ struct fake_io *fake_io_new(uint64_t seed)
 void fake_io_free(struct fake_io *f)
 {
     ASSERT(fake_io_pending(f) == 0);
-    timer_heap_done(&f->timers);
     fake_disk_free(f->disk);
     free(f);
 }

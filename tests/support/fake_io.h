@@ -14,7 +14,7 @@
 #include "base/io.h"
 #include "tests/support/fake_disk.h"
 
-enum { FAKE_IO_OPS_MAX = 64, FAKE_IO_TIMERS_MAX = 1024 };
+enum { FAKE_IO_OPS_MAX = 64 };
 
 enum fake_io_kind { FAKE_IO_READ, FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_DIR_OP, FAKE_IO_KINDS };
 

@@ -27,10 +27,9 @@ static uint64_t now_ms(struct io *io)
     return net_of(io)->now_ms;
 }
 
-static bool timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
+static void timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
 {
-    struct fake_net *n = net_of(io);
-    return !is_refused(n) && timer_heap_set(&n->timers, t, deadline_ms);
+    timer_heap_set(&net_of(io)->timers, t, deadline_ms);
 }
 
 static void timer_cancel(struct io *io, struct timer *t)
@@ -181,7 +180,7 @@ static const struct io_ops ops = {
 void fake_net_init(struct fake_net *n)
 {
     *n = (struct fake_net){ .io = { &ops }, .now_ms = 1000 };
-    timer_heap_init(&n->timers, FAKE_NET_TIMERS_MAX);
+    timer_heap_init(&n->timers, 0);
 }
 
 void fake_net_done(struct fake_net *n)
@@ -190,8 +189,7 @@ void fake_net_done(struct fake_net *n)
         cr_assert_not(n->streams[i].open, "stream %zu is still open", i);
         free(n->streams[i].out);
     }
-    cr_assert_eq(n->timers.count, 0, "a timer is still set");
-    timer_heap_done(&n->timers);
+    cr_assert_null(n->timers.root, "a timer is still set");
 }
 
 int fake_net_connect(struct fake_net *n)

@@ -8,7 +8,7 @@
 
 #include "base/io.h"
 
-enum { FAKE_NET_STREAMS = 24, FAKE_NET_TIMERS_MAX = 64 };
+enum { FAKE_NET_STREAMS = 24 };
 
 struct fake_stream {
     bool open;

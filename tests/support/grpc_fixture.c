@@ -104,10 +104,8 @@ static void on_later(void *owner, struct grpc_call *call, struct slice message)
     l->call = call;
     l->fixture = f;
     timer_init(&l->timer, on_later_time, l);
-    if (!io_timer_set(f->options.io, &l->timer, io_now_ms(f->options.io) + 1))
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "timer");
-    else
-        grpc_call_on_cancel(call, on_later_cancel, l);
+    io_timer_set(f->options.io, &l->timer, io_now_ms(f->options.io) + 1);
+    grpc_call_on_cancel(call, on_later_cancel, l);
 }
 
 static void repeat_fill(uint8_t *to, size_t size)
@@ -305,7 +303,6 @@ static void server_open(struct grpc_fixture *f)
 {
     struct loop_options options = {
         .op_count_max = 16384,
-        .timer_count_max = 16384,
         .recv_buffer_count = 256,
         .recv_buffer_bytes = 16384,
         .thread_counts = { 1, 1, 1, 1, 1, 1, 1, 1, 1 },

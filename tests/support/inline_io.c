@@ -32,10 +32,9 @@ static void offload(struct io *io, struct io_job *job)
     job->done(job);
 }
 
-static bool timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
+static void timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
 {
     (void)io, (void)t, (void)deadline_ms;
-    return false;
 }
 
 static void timer_cancel(struct io *io, struct timer *t)

@@ -26,7 +26,6 @@ struct loop_options loop_fixture_options(void)
     return (struct loop_options){
         .engine = loop_fixture_engine,
         .op_count_max = 256,
-        .timer_count_max = 64,
         .recv_buffer_count = 64,
         .recv_buffer_bytes = 4096,
         .thread_counts = { 2, 1, 1, 1, 1, 1, 1, 1, 1 },
@@ -71,14 +70,14 @@ static void settle_on_timer(void *owner)
         return;
     }
     s->completions = now;
-    cr_assert(io_timer_set(io, &s->timer, io_now_ms(io) + QUIET_MS));
+    io_timer_set(io, &s->timer, io_now_ms(io) + QUIET_MS);
 }
 
 void loop_fixture_settle(struct loop *l)
 {
     struct settle s = { .loop = l, .completions = UINT64_MAX };
     timer_init(&s.timer, settle_on_timer, &s);
-    cr_assert(io_timer_set(loop_io(l), &s.timer, io_now_ms(loop_io(l))));
+    io_timer_set(loop_io(l), &s.timer, io_now_ms(loop_io(l)));
     while (!s.is_quiet) /* other code may stop the loop early */
         loop_fixture_run(l);
 }

@@ -233,7 +233,7 @@ void peer_rig_run(struct peer_rig *rig, bool (*until)(struct peer_rig *rig))
     if (until(rig))
         return;
     rig->until = until;
-    cr_assert(io_timer_set(rig->io, &rig->timeout, io_now_ms(rig->io) + PEER_RIG_TIMEOUT_MS));
+    io_timer_set(rig->io, &rig->timeout, io_now_ms(rig->io) + PEER_RIG_TIMEOUT_MS);
     loop_fixture_run(rig->loop);
     io_timer_cancel(rig->io, &rig->timeout);
     rig->until = NULL;

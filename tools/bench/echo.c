@@ -45,7 +45,6 @@ static const char *serve(int port_fd)
     struct grpc_server *server = NULL;
     struct loop_options loop_options = {
         .op_count_max = 64,
-        .timer_count_max = 64,
         .recv_buffer_count = 16,
         .recv_buffer_bytes = 16 << 10,
         .thread_counts = { 1, 1, 1, 1, 1, 1, 1, 1, 1 },

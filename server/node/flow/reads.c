@@ -30,11 +30,11 @@ static void on_timeout(void *owner)
 static bool add(struct reads *set, struct read *read, struct list *to)
 {
     timer_init(&read->timer, on_timeout, read);
-    if (set->count >= set->count_max ||
-        !io_timer_set(set->io, &read->timer, io_now_ms(set->io) + set->timeout_ms)) {
+    if (set->count >= set->count_max) {
         set->refused++;
         return false;
     }
+    io_timer_set(set->io, &read->timer, io_now_ms(set->io) + set->timeout_ms);
     read->set = set;
     read->is_waiting = true;
     set->count++;

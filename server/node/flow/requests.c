@@ -54,11 +54,7 @@ bool requests_add(struct requests *set, struct request *request)
         set->refused++;
         return false;
     }
-    if (!io_timer_set(set->io, &request->timer, io_now_ms(set->io) + set->timeout_ms)) {
-        map_remove(&set->by_id, request->id);
-        set->refused++;
-        return false;
-    }
+    io_timer_set(set->io, &request->timer, io_now_ms(set->io) + set->timeout_ms);
     set->next_id += set->next_id == UINT64_MAX ? 2 : 1; /* skips 0 */
     request->state = REQUEST_QUEUED;
     list_push_back(&set->queued, &request->link);

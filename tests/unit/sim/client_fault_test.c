@@ -30,9 +30,9 @@ static uint64_t now_ms(struct io *io)
     return io_now_ms(refusing(io)->real);
 }
 
-static bool timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
+static void timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
 {
-    return io_timer_set(refusing(io)->real, t, deadline_ms);
+    io_timer_set(refusing(io)->real, t, deadline_ms);
 }
 
 static void timer_cancel(struct io *io, struct timer *t)

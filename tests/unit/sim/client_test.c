@@ -29,9 +29,7 @@ static void on_closed(void *owner)
 
 static void setup_loop(void)
 {
-    struct loop_options options = loop_fixture_options();
-    options.timer_count_max = 2 * CALLS_MAX;
-    loop = loop_fixture_open(&options);
+    loop = loop_fixture_open(NULL);
     finished = finished_target = 0;
 }
 

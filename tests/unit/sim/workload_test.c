@@ -49,7 +49,7 @@ static void on_timer(void *owner)
     if (c->began == workload_history(r->workload)->ops_max && workload_is_drained(r->workload))
         loop_stop(r->loop);
     else
-        cr_assert(io_timer_set(io, &r->timer, io_now_ms(io) + TURN_MS));
+        io_timer_set(io, &r->timer, io_now_ms(io) + TURN_MS);
 }
 
 static void run_open(struct run *r, struct etcd_fake_options fake, size_t ops_max)
@@ -57,7 +57,6 @@ static void run_open(struct run *r, struct etcd_fake_options fake, size_t ops_ma
     struct loop_options options = loop_fixture_options();
     *r = (struct run){ 0 };
     options.op_count_max = 1024;
-    options.timer_count_max = 1024;
     options.turn_end = on_turn_end;
     options.owner = r;
     r->loop = loop_fixture_open(&options);
@@ -76,7 +75,7 @@ static void run_open(struct run *r, struct etcd_fake_options fake, size_t ops_ma
     r->workload = workload_open(&w);
     cr_assert(r->workload);
     timer_init(&r->timer, on_timer, r);
-    cr_assert(io_timer_set(w.io, &r->timer, io_now_ms(w.io) + TURN_MS));
+    io_timer_set(w.io, &r->timer, io_now_ms(w.io) + TURN_MS);
     workload_start(r->workload);
 }
 
@@ -176,7 +175,7 @@ static void on_stop_timer(void *owner)
     if (workload_counters(r->workload)->began > 10)
         loop_stop(r->loop);
     else
-        cr_assert(io_timer_set(io, &r->timer, io_now_ms(io) + 1));
+        io_timer_set(io, &r->timer, io_now_ms(io) + 1);
 }
 
 /* Closes with operations in flight. The sanitizers verify that everything is freed. */
@@ -187,7 +186,7 @@ Test(workload, closed_in_flight)
     struct io *io = loop_io(r.loop);
     io_timer_cancel(io, &r.timer);
     timer_init(&r.timer, on_stop_timer, &r);
-    cr_assert(io_timer_set(io, &r.timer, io_now_ms(io) + 40));
+    io_timer_set(io, &r.timer, io_now_ms(io) + 40);
     loop_fixture_run(r.loop);
     cr_assert_gt(workload_counters(r.workload)->began, 10);
     run_close(&r);

@@ -19,7 +19,6 @@ static bool loop_make(struct loop **ret_loop, struct ctl_error *ret_error)
 {
     struct loop_options options = {
         .op_count_max = 64,
-        .timer_count_max = 64,
         .recv_buffer_count = 1,
         .recv_buffer_bytes = 4096,
     };

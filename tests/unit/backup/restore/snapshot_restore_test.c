@@ -25,7 +25,6 @@ Test(snapshot_restore, slow_accepts_a_data_directory_with_a_trailing_slash)
     snprintf(data_dir, sizeof data_dir, "%s/data//", parent);
     const struct loop_options loop_options = {
         .op_count_max = 64,
-        .timer_count_max = 64,
         .recv_buffer_count = 1,
         .recv_buffer_bytes = 4096,
         .thread_counts = { 1, 1, 1, 1, 1, 1, 1, 1, 1 },

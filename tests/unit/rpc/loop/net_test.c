@@ -116,7 +116,7 @@ static void slow_on_recv(void *owner, struct slice bytes, int32_t result)
     }
     cr_assert_eq(result, -ECANCELED);
     s->pauses++;
-    cr_assert(io_timer_set(io, &s->pause, io_now_ms(io) + s->pauses % 2));
+    io_timer_set(io, &s->pause, io_now_ms(io) + s->pauses % 2);
 }
 
 static void slow_on_pause(void *owner)
@@ -150,7 +150,7 @@ LOOP_TEST(loop_net, a_slow_reader_gets_every_byte_in_order, .timeout = 600)
     timer_init(&s.pause, slow_on_pause, &s);
     cr_assert_eq(io->ops->send(io, fds[0], slice_of(bytes, STREAM_BYTES), slow_on_sent, &s, NULL),
                  0);
-    cr_assert(io_timer_set(io, &s.pause, io_now_ms(io) + 5));
+    io_timer_set(io, &s.pause, io_now_ms(io) + 5);
     loop_fixture_run(l);
     cr_expect_eq(s.sends, 1);
     cr_expect_gt(s.pauses, 2);

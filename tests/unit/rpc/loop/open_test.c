@@ -22,7 +22,6 @@ Test(loop_open, names_the_option_that_is_out_of_bounds)
     } cases[] = {
         { "op_count_max", &good.op_count_max, 63 },
         { "op_count_max", &good.op_count_max, (1 << 20) + 1 },
-        { "timer_count_max", &good.timer_count_max, 0 },
         { "recv_buffer_count", &good.recv_buffer_count, 0 },
         { "recv_buffer_count", &good.recv_buffer_count, 48 },
         { "recv_buffer_count", &good.recv_buffer_count, 65536 },

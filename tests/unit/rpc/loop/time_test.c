@@ -36,9 +36,9 @@ static void on_tick(void *owner)
         loop_stop(r->loop);
 }
 
-static struct clock_rig rig_open(const struct loop_options *options)
+static struct clock_rig rig_open(void)
 {
-    struct clock_rig r = { .loop = loop_fixture_open(options), .stop_at = UINT64_MAX };
+    struct clock_rig r = { .loop = loop_fixture_open(NULL), .stop_at = UINT64_MAX };
     r.io = loop_io(r.loop);
     return r;
 }
@@ -53,15 +53,15 @@ static void rig_start(struct clock_rig *r, timer_fn *fn)
 
 LOOP_TEST(loop_time, timers_run_in_the_order_of_their_deadlines)
 {
-    struct clock_rig r = rig_open(NULL);
+    struct clock_rig r = rig_open();
     rig_start(&r, on_tick);
     static const unsigned after_ms[TIMERS] = { 9, 1, 5, 3, 0, 30, 7, 2 };
     uint64_t now = io_now_ms(r.io);
     for (size_t i = 0; i < TIMERS; i++)
-        cr_assert(io_timer_set(r.io, &r.ticks[i].timer, now + after_ms[i]));
+        io_timer_set(r.io, &r.ticks[i].timer, now + after_ms[i]);
     io_timer_cancel(r.io, &r.ticks[2].timer);
-    cr_assert(io_timer_set(r.io, &r.ticks[5].timer, now + 6), "sooner");
-    cr_assert(io_timer_set(r.io, &r.ticks[1].timer, now + 20), "later");
+    io_timer_set(r.io, &r.ticks[5].timer, now + 6);  /* sooner */
+    io_timer_set(r.io, &r.ticks[1].timer, now + 20); /* later */
     r.stop_at = TIMERS - 1;
     loop_fixture_run(r.loop);
     cr_expect_str_eq(r.order, "ehdfgab");
@@ -72,15 +72,15 @@ static void on_tick_again(void *owner)
 {
     struct tick *t = owner;
     on_tick(owner);
-    cr_assert(io_timer_set(t->rig->io, &t->timer, io_now_ms(t->rig->io)));
+    io_timer_set(t->rig->io, &t->timer, io_now_ms(t->rig->io));
 }
 
 LOOP_TEST(loop_time, a_timer_that_rearms_itself_runs_once_per_turn)
 {
-    struct clock_rig r = rig_open(NULL);
+    struct clock_rig r = rig_open();
     rig_start(&r, on_tick_again);
-    cr_assert(io_timer_set(r.io, &r.ticks[0].timer, 0));
-    cr_assert(io_timer_set(r.io, &r.ticks[1].timer, 0));
+    io_timer_set(r.io, &r.ticks[0].timer, 0);
+    io_timer_set(r.io, &r.ticks[1].timer, 0);
     r.stop_at = 10;
     loop_fixture_run(r.loop);
     cr_expect_str_eq(r.order, "ababababab");
@@ -99,10 +99,10 @@ static void on_tick_cancel_others(void *owner)
 
 LOOP_TEST(loop_time, a_timer_may_cancel_others_that_are_due)
 {
-    struct clock_rig r = rig_open(NULL);
+    struct clock_rig r = rig_open();
     rig_start(&r, on_tick_cancel_others);
     for (size_t i = 0; i < TIMERS; i++)
-        cr_assert(io_timer_set(r.io, &r.ticks[i].timer, 0));
+        io_timer_set(r.io, &r.ticks[i].timer, 0);
     loop_fixture_run(r.loop);
     cr_expect_eq(r.order_size, 1);
     loop_fixture_settle(r.loop);
@@ -110,27 +110,12 @@ LOOP_TEST(loop_time, a_timer_may_cancel_others_that_are_due)
     loop_close(r.loop);
 }
 
-LOOP_TEST(loop_time, a_timer_over_the_limit_is_refused_and_counted)
-{
-    struct loop_options options = loop_fixture_options();
-    options.timer_count_max = TIMERS - 1;
-    struct clock_rig r = rig_open(&options);
-    rig_start(&r, on_tick);
-    for (size_t i = 0; i < TIMERS - 1; i++)
-        cr_assert(io_timer_set(r.io, &r.ticks[i].timer, 0));
-    cr_assert_not(io_timer_set(r.io, &r.ticks[TIMERS - 1].timer, 0));
-    cr_expect_eq(loop_counters(r.loop)->timers_refused, 1);
-    io_timer_cancel(r.io, &r.ticks[0].timer);
-    cr_assert(io_timer_set(r.io, &r.ticks[TIMERS - 1].timer, 0));
-    loop_close(r.loop);
-}
-
 LOOP_TEST(loop_time, an_idle_loop_takes_no_turns)
 {
-    struct clock_rig r = rig_open(NULL);
+    struct clock_rig r = rig_open();
     rig_start(&r, on_tick);
     r.stop_at = 1;
-    cr_assert(io_timer_set(r.io, &r.ticks[0].timer, io_now_ms(r.io) + 300));
+    io_timer_set(r.io, &r.ticks[0].timer, io_now_ms(r.io) + 300);
     loop_fixture_run(r.loop);
     cr_expect_leq(loop_counters(r.loop)->turns, 2);
     loop_close(r.loop);
@@ -138,11 +123,11 @@ LOOP_TEST(loop_time, an_idle_loop_takes_no_turns)
 
 LOOP_TEST(loop_time, a_wake_up_causes_one_turn)
 {
-    struct clock_rig r = rig_open(NULL);
+    struct clock_rig r = rig_open();
     rig_start(&r, on_tick);
     r.stop_at = 1;
     io_wake_at(r.io, io_now_ms(r.io));
-    cr_assert(io_timer_set(r.io, &r.ticks[0].timer, io_now_ms(r.io) + 300));
+    io_timer_set(r.io, &r.ticks[0].timer, io_now_ms(r.io) + 300);
     loop_fixture_run(r.loop);
     cr_expect_geq(loop_counters(r.loop)->turns, 2);
     cr_expect_leq(loop_counters(r.loop)->turns, 3);
@@ -199,7 +184,7 @@ LOOP_TEST(loop_time, the_turn_ends_after_its_timers)
     options.owner = &r;
     r.loop = loop_fixture_open(&options);
     timer_init(&r.timer, turn_on_timer, &r);
-    cr_assert(io_timer_set(loop_io(r.loop), &r.timer, 0));
+    io_timer_set(loop_io(r.loop), &r.timer, 0);
     loop_fixture_run(r.loop);
     cr_expect_eq(r.timers, 1);
     cr_expect_eq(r.turn_ends, 2);

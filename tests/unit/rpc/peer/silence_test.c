@@ -15,12 +15,12 @@ static struct peer_rig_node *const b = &rig.nodes[1];
 static const struct io_ops *real_ops;
 static struct io_ops fast_ops;
 
-static bool fast_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
+static void fast_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
 {
     uint64_t now_ms = io_now_ms(io);
     bool is_rig_timeout = t == &rig.timeout;
     uint64_t after_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
-    return real_ops->timer_set(io, t, now_ms + (is_rig_timeout ? after_ms : after_ms / FASTER));
+    real_ops->timer_set(io, t, now_ms + (is_rig_timeout ? after_ms : after_ms / FASTER));
 }
 
 static void fast_open(void)

@@ -322,7 +322,7 @@ Test(conn_input, output_that_exceeds_a_slice_is_left_for_the_next_turn)
     pump_us = CONN_FLUSH_US;
     conn_set_flush(&conns);
     cr_assert_eq(pumps, 2);
-    cr_assert_neq(conns.backlog_timer.heap_i, 0, "the next turn starts immediately");
+    cr_assert(timer_is_set(&conns.backlog_timer), "the next turn starts immediately");
     conn_set_flush(&conns);
     cr_assert_eq(pumps, 4);
 }
