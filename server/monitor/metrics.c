@@ -3,11 +3,235 @@
 #include <inttypes.h>
 
 #include "base/log.h"
+#include "rpc/http/grpc.h"
+#include "rpc/http/grpc_codec.h"
+#include "rpc/loop/loop.h"
 #include "rpc/wire/tls.h"
+#include "server/archiver/archives.h"
+#include "server/cluster/blank.h"
+#include "server/cluster/forming.h"
 #include "server/cluster/measure.h"
+#include "server/cluster/spare.h"
+#include "server/monitor/endpoints.h"
 #include "server/monitor/libraries.h"
 #include "server/monitor/metrics_internal.h"
-#include "server/monitor/metrics_values.h"
+#include "server/monitor/process.h"
+#include "server/node/suspend.h"
+#include "server/node/witness.h"
+#include "server/services/methods.h"
+#include "server/standby/log_sender.h"
+#include "server/standby/standby.h"
+#include "state/members/placement.h"
+
+/* ---- a consistent snapshot of the values ---- */
+
+struct values {
+    struct node_status status;
+    struct node_db_size db;
+    uint64_t spares;
+    struct node_counters node;
+    struct grpc_counters grpc;
+    struct grpc_usage usage;
+    struct loop_counters loop;
+    uint64_t has_leader;
+    uint64_t is_leader;
+    uint64_t is_suspended;
+    uint64_t is_learner;
+    uint64_t is_spare;
+    uint64_t alarm_nospace;
+    uint64_t alarm_moved;
+    uint64_t state_differs;
+    uint64_t alarm_corrupt;
+    uint64_t disk_us;
+    enum placement_cause degradation;
+    uint64_t disk_low;
+    uint64_t disk_free_bytes;
+    uint64_t old_data_bytes;
+    uint64_t revision;
+    uint64_t compact_revision;
+    uint64_t writes_waiting;
+    uint64_t reads_waiting;
+    uint64_t waiting_max;
+    uint64_t cold_reads;
+    uint64_t jobs_running;
+    uint64_t jobs_refused;
+    uint64_t slow_calls;
+    uint64_t read_waits;
+    uint64_t views_open;
+    uint64_t views_refused;
+    uint64_t snapshots_refused;
+    uint64_t lock_cleanups_refused;
+    uint64_t auth_revision;
+    uint64_t auth_is_known;
+    uint64_t auth_unknown_refused;
+    uint64_t low_disk_aborts;
+    uint64_t sessions;
+    uint64_t logins_failed;
+    uint64_t logins_refused;
+    uint64_t logins_waiting;
+    uint64_t password_guesses;
+    uint64_t passwords_refused;
+    struct hub_counters hub;
+    uint64_t watches_max;
+    uint64_t watches_refused;
+    uint64_t memtable_bytes;
+    uint64_t health_passed;
+    uint64_t health_failed;
+    struct audit_counters audit;
+    uint64_t peer_failures;
+    struct archive_status archive;
+    uint64_t archive_behind_us;
+    uint64_t is_standby;
+    uint64_t standby_behind_us;
+    uint64_t standby_silent_us;
+    uint64_t standby_follows_member;
+    struct log_sender_counters log_sender;
+    uint64_t witness_wanted;
+    uint64_t witness_usable;
+    uint64_t witness_probe_pending;
+    uint64_t witness_in_use;
+    struct node_witness_counters witness;
+    uint64_t archive_base_age_us;
+    uint64_t archive_verification_age_us;
+    struct incidents_open incidents;
+    uint64_t archive_seen_s;
+    struct process_usage process;
+    uint64_t started_s;
+    uint64_t log_lines_dropped;
+};
+
+static void read_alarms(struct values *v, const struct machine_alarms *alarms)
+{
+    uint64_t self = v->status.member_id;
+    v->alarm_nospace = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_NOSPACE);
+    v->alarm_moved = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_MOVED) ||
+                     machine_alarm_is_on(alarms, 0, MACHINE_ALARM_READONLY);
+    v->alarm_corrupt = machine_alarm_is_on(alarms, self, MACHINE_ALARM_CORRUPT);
+    v->disk_low = machine_alarm_is_on(alarms, self, MACHINE_ALARM_DISK);
+}
+
+static void read_incidents(struct values *v, const struct node *node, struct io *io)
+{
+    v->incidents = incidents_open(node_incidents(node), io->ops->wall_ms(io), INCIDENT_WARNING_MS);
+}
+
+static void read_measurements(struct values *v, const struct node *node)
+{
+    struct placement_matrix matrix;
+    node_measure_matrix(node, &matrix);
+    for (uint32_t i = 0; i < matrix.count; i++) {
+        if (matrix.members[i].id != v->status.member_id)
+            continue;
+        v->disk_us = matrix.members[i].disk_us;
+        v->degradation = placement_degradation(&matrix, i);
+    }
+}
+
+static void read_standby(struct values *v, const struct standby *standby)
+{
+    if (!standby)
+        return;
+    struct standby_status status = standby_status(standby);
+    v->is_standby = true;
+    v->standby_behind_us = status.behind_ms * 1000;
+    v->standby_silent_us = status.silent_ms * 1000;
+    v->standby_follows_member = status.member[0] != '\0';
+}
+
+static void read_witness(struct values *v, const struct node *node)
+{
+    struct node_witness_status status = node_witness_status(node);
+    v->witness_wanted = status.is_wanted;
+    v->witness_usable = status.is_usable;
+    v->witness_probe_pending = status.is_probe_pending;
+    v->witness_in_use = status.is_in_use;
+    v->witness = status.counters;
+}
+
+static void read_archive(struct values *v, const struct archives *archive)
+{
+    if (!archive)
+        return;
+    v->archive = archives_status(archive);
+    v->archive_seen_s = v->archive.seen_ms / 1000;
+    v->archive_behind_us = v->archive.behind_ms * 1000;
+    v->archive_base_age_us = v->archive.base_age_ms * 1000;
+    v->archive_verification_age_us = v->archive.verification_age_ms * 1000;
+}
+
+static void read_values(const struct monitor *p, struct values *v)
+{
+    struct node *node = p->api->options.node;
+    const struct machine_state *state = node_machine_state(node);
+    const struct membership_member *self;
+    struct node_pending waiting = node_pending(node);
+    *v = (struct values){
+        .status = node_status(node),
+        .spares = node_spares(node)->member_count,
+        .node = node_counters(node),
+        .grpc = *grpc_server_counters(p->gateway.grpc),
+        .usage = grpc_server_usage(p->gateway.grpc),
+        .revision = (uint64_t)state->revision,
+        .compact_revision = (uint64_t)state->compact_revision,
+        .writes_waiting = waiting.writes,
+        .reads_waiting = waiting.reads,
+        .waiting_max = waiting.max,
+        .cold_reads = p->api->cold_reads,
+        .jobs_running = p->api->jobs_running,
+        .jobs_refused = p->api->jobs_refused,
+        .slow_calls = p->api->slow_calls,
+        .read_waits = p->api->read_waits.root.item_count,
+        .views_open = kv_reader_count(node_kv(node)),
+        .views_refused = p->api->views_refused,
+        .snapshots_refused = p->services->snapshots_refused,
+        .lock_cleanups_refused = p->services->lock_cleanups_refused,
+        .auth_revision = api_auth(p->api)->revision,
+        .db = node_db_size(p->api->options.node),
+        .auth_is_known = node_auth_refusal(p->api->options.node) == ETCD_OK,
+        .auth_unknown_refused = p->api->auth_unknown_refused,
+        .low_disk_aborts = p->api->low_disk_aborts,
+        .sessions = p->api->sessions.by_token.count,
+        .logins_failed = p->services->logins_failed,
+        .logins_refused = p->services->logins_refused,
+        .logins_waiting = verifier_waiting(&p->api->verifier),
+        .password_guesses = p->api->verifier.guesses,
+        .passwords_refused = p->services->passwords_refused,
+        .hub = hub_counters(p->services->watches.hub),
+        .watches_max = p->api->options.watches_max,
+        .watches_refused = p->services->watches.refused,
+        .memtable_bytes = kv_memtable_bytes(node_kv(node)),
+        .health_passed = p->probes.health_passed,
+        .health_failed = p->probes.health_failed,
+        .started_s = p->started_s,
+        .log_lines_dropped = log_lines_dropped(),
+    };
+    v->state_differs = node_trust(node) != NODE_TRUSTED;
+    read_incidents(v, node, p->api->options.io);
+    read_alarms(v, node_alarms(node));
+    if (p->loop)
+        v->loop = *p->loop;
+    if (p->api->options.audit)
+        v->audit = *audit_counters(p->api->options.audit);
+    self = membership_by_id(node_membership(node), v->status.member_id);
+    v->has_leader = v->status.raft.leader != 0;
+    v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
+    v->is_suspended = node_suspension(node) != NULL;
+    v->is_learner = self && (self->roles & RAFT_LEARNER);
+    v->is_spare = p->joins_as_spare && node_is_blank(node) && node_blank_only_joins(node);
+    v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;
+    if (p->disk_free_bytes && *p->disk_free_bytes >= 0) /* 0 stands for unknown */
+        v->disk_free_bytes = *p->disk_free_bytes > 0 ? (uint64_t)*p->disk_free_bytes : 1;
+    v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
+    read_archive(v, p->archive);
+    read_standby(v, p->standby);
+    read_witness(v, node);
+    read_measurements(v, node);
+    v->log_sender = log_sender_counters(p->log_sender);
+    if (p->loop) /* otherwise the process is not this node's own, as in the simulator */
+        v->process = process_usage();
+}
+
+/* ---- the metrics ---- */
 
 enum metric_type {
     COUNTER,
@@ -408,7 +632,8 @@ void metrics_write_help(FILE *out, const char *name, const char *type, const cha
     fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
-void metrics_write_hist(FILE *out, const char *name, const char *labels, const struct histogram *h)
+/* `labels` is empty, or a list in which each label is followed by a comma. */
+static void write_hist(FILE *out, const char *name, const char *labels, const struct histogram *h)
 {
     uint64_t count = 0;
     uint64_t bound_ns = HISTOGRAM_FIRST_NS;
@@ -428,6 +653,85 @@ void metrics_write_hist(FILE *out, const char *name, const char *labels, const s
     fprintf(out, "%s_count%s%.*s%s %" PRIu64 "\n", name, open, labels_size, labels, close, count);
 }
 
+struct method_labels {
+    char text[160];
+};
+
+static const char *type_of(const struct api_method *method)
+{
+    if (method->traits & API_CLIENT_STREAMS)
+        return "bidi_stream";
+    return method->traits & API_SERVER_STREAMS ? "server_stream" : "unary";
+}
+
+static struct method_labels labels_of(const struct api_method *method)
+{
+    struct method_labels labels = { "" };
+    struct slice service;
+    struct slice name;
+    if (grpc_path_split(slice_of_text(method->grpc_path), &service, &name))
+        snprintf(labels.text, sizeof labels.text,
+                 "grpc_method=\"%.*s\",grpc_service=\"%.*s\",grpc_type=\"%s\",", (int)name.size,
+                 (const char *)name.data, (int)service.size, (const char *)service.data,
+                 type_of(method));
+    return labels;
+}
+
+struct method_metric {
+    const char *name;
+    size_t offset; /* in struct grpc_method_counters */
+    const char *help;
+};
+
+static void write_method_counter(FILE *out, const struct method_metric *m,
+                                 const struct grpc_method_counters *counters)
+{
+    size_t count;
+    const struct api_method *methods = service_methods(&count);
+    metrics_write_help(out, m->name, "counter", m->help);
+    for (size_t i = 0; i < count; i++) {
+        uint64_t value;
+        memcpy(&value, (const uint8_t *)&counters[i] + m->offset, sizeof value);
+        struct method_labels labels = labels_of(&methods[i]);
+        fprintf(out, "%s{%.*s} %" PRIu64 "\n", m->name, (int)strlen(labels.text) - 1, labels.text,
+                value);
+    }
+}
+
+/* `counters` has one element for each of service_methods. */
+static void write_methods(FILE *out, const struct grpc_method_counters *counters)
+{
+    static const struct method_metric rows[] = {
+        { "grpc_server_started_total", offsetof(struct grpc_method_counters, started),
+          "RPCs started." },
+        { "grpc_server_msg_received_total", offsetof(struct grpc_method_counters, received),
+          "Messages received." },
+        { "grpc_server_msg_sent_total", offsetof(struct grpc_method_counters, sent),
+          "Messages sent." },
+    };
+    size_t count;
+    const struct api_method *methods = service_methods(&count);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        write_method_counter(out, &rows[i], counters);
+
+    metrics_write_help(out, "grpc_server_handled_total", "counter", "RPCs completed, by status.");
+    for (size_t i = 0; i < count; i++) {
+        for (size_t status = 0; status < GRPC_STATUS_COUNT; status++)
+            if (status == GRPC_OK || counters[i].finished[status] > 0)
+                fprintf(out, "grpc_server_handled_total{grpc_code=\"%s\",%.*s} %" PRIu64 "\n",
+                        grpc_status_name((enum grpc_status)status),
+                        (int)strlen(labels_of(&methods[i]).text) - 1, labels_of(&methods[i]).text,
+                        counters[i].finished[status]);
+    }
+    metrics_write_help(out, "grpc_server_handling_seconds", "histogram",
+                       "Latency of RPCs, from start to completion.");
+    for (size_t i = 0; i < count; i++) {
+        if (counters[i].started > 0)
+            write_hist(out, "grpc_server_handling_seconds", labels_of(&methods[i]).text,
+                       &counters[i].times);
+    }
+}
+
 /* As in etcd, Prometheus gets a series for each peer instead of their sum. */
 static void write_round_trips(FILE *out, const char *name, const struct node *node)
 {
@@ -437,7 +741,7 @@ static void write_round_trips(FILE *out, const char *name, const struct node *no
         const struct histogram *h = node_measure_round_trips(node, m->members[i].id);
         snprintf(label, sizeof label, "To=\"%" PRIx64 "\",", m->members[i].id);
         if (h)
-            metrics_write_hist(out, name, label, h);
+            write_hist(out, name, label, h);
     }
 }
 
@@ -465,7 +769,7 @@ static void write_metric(FILE *out, const struct monitor *p, const struct metric
     if (m->offset == AT(node.round_trips)) {
         write_round_trips(out, m->name, p->api->options.node);
     } else if (m->type == HISTOGRAM) {
-        metrics_write_hist(out, m->name, "", histogram_of(v, m));
+        write_hist(out, m->name, "", histogram_of(v, m));
     } else {
         fprintf(out, "%s ", m->name);
         write_value(out, m, v);
@@ -540,14 +844,14 @@ static void write_transfers(FILE *out, const struct node_counters *counters)
 void metrics_write(const struct monitor *p, FILE *out)
 {
     struct values v;
-    metrics_values_read(p, &v);
+    read_values(p, &v);
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++)
         write_metric(out, p, &metrics[i], &v);
     write_degradation(out, v.degradation);
     write_identity(out, p, &v);
     write_tls(out, p);
     write_transfers(out, &v.node);
-    metrics_write_methods(out, grpc_server_method_counters(p->gateway.grpc));
+    write_methods(out, grpc_server_method_counters(p->gateway.grpc));
     metrics_write_etcd(p, out);
 }
 
@@ -560,7 +864,7 @@ void metrics_write_json(const struct monitor *p, FILE *out)
                                          [RAFT_CANDIDATE] = "StateCandidate",
                                          [RAFT_LEADER] = "StateLeader" };
     struct values v;
-    metrics_values_read(p, &v);
+    read_values(p, &v);
     fprintf(out, "{\n\"metrics\": {");
     const char *comma = "";
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
@@ -589,7 +893,7 @@ bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberSt
     to->times = arena_alloc(a, ROWS * sizeof *to->times);
     if (!v || !stats || !times || !to->stats || !to->times)
         return false;
-    metrics_values_read(p, v);
+    read_values(p, v);
     for (size_t i = 0; i < ROWS; i++) {
         char *name = (char *)(uintptr_t)metrics[i].name; /* packing only reads it */
         if (metrics[i].type == HISTOGRAM) {
@@ -626,7 +930,7 @@ void metrics_log(const struct monitor *p)
     struct values v;
     if (!log_is_on(LOG_INFO))
         return;
-    metrics_values_read(p, &v);
+    read_values(p, &v);
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
         uint64_t value = metrics[i].type == HISTOGRAM ? 0 : value_of(&v, &metrics[i]);
         if (is_time(&metrics[i]))

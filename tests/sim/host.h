@@ -181,10 +181,6 @@ void sim_host_kill_within(struct sim_host *h, uint64_t nth, bool with_power);
 /* Cancels sim_host_kill_within. */
 void sim_host_cancel_kill(struct sim_host *h);
 
-/* Delivers a join query: from one standby to another during a promotion, or to a member to confirm
- * the standby's position. */
-promotion_request_fn sim_join_request;
-
 /* For proc.c: reports that the process died in the middle of one of its own calls. */
 void sim_host_on_death(struct sim_host *h);
 

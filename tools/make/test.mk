@@ -54,7 +54,7 @@ without_main = $(filter-out %/main.o,$(1))
 SUPPORT_O := $(call objects,tests/support)
 SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O) $(CTL_O))
 # The simulator intercepts LMDB's commits and directory operations (tests/sim/disk.c), so that those
-# of a crashed process have no effect, and one blocking use of the network (tests/sim/host_join.c).
+# of a crashed process have no effect, and one blocking use of the network (tests/sim/host.c).
 SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir -Wl,--wrap=peer_join_request
 # Code outside struct io gets its random numbers from the seed too (tests/sim/sim.c).
 SIM_WRAP  += -Wl,--wrap=getrandom
