@@ -1,5 +1,5 @@
 /* internal.h: the state of the standby role. read.c follows the archive, succeed.c stores the
- * record of a promotion, standby.c chooses the next step, and status.c reports. One job runs at a
+ * record of a promotion, and standby.c chooses the next step and reports status. One job runs at a
  * time, apart from those of the log receiver and the group check. A promotion may also leave behind
  * a job that hangs. */
 #ifndef SERVER_STANDBY_INTERNAL_H
