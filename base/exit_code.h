@@ -17,7 +17,7 @@ enum exit_code {
     EXIT_CODE_CORRUPT = 7,      /* durable data failed verification */
     EXIT_CODE_IO = 8,           /* disk I/O error */
     EXIT_CODE_KERNEL = 10,      /* io_uring, or a required operation, is unavailable */
-    EXIT_CODE_VERSION = 11,     /* data or log written by a newer version */
+    EXIT_CODE_VERSION = 11,     /* data or log in the format of another version */
     EXIT_CODE_REMOVED = 12,     /* this member was permanently removed from the cluster */
     EXIT_CODE_RESTART = 13,     /* a transition or repair needs a restart, and execve failed */
 };

@@ -17,6 +17,7 @@
 #include "backup/format/signature.h"
 #include "base/buffer.h"
 #include "base/error.h"
+#include "base/older_format.h"
 
 enum {
     CONTAINER_HEADER_BYTES_MAX = 16 << 10,
@@ -31,6 +32,7 @@ enum {
     X(CONTAINER_OK, "ok")                                                                   \
     X(CONTAINER_E_MISMATCH, "not a backup file")                                            \
     X(CONTAINER_E_VERSION, "the file was written by a newer version of this program")       \
+    X(CONTAINER_E_OLDER, "the file " OLDER_FORMAT_TEXT)                                     \
     X(CONTAINER_E_DAMAGED, "the file is damaged")                                           \
     X(CONTAINER_E_NO_KEY, "the file is encrypted, and none of the given keys decrypts it")  \
     X(CONTAINER_E_SIGNER, "the file is not signed by this cluster")                         \

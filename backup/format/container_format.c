@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 
-enum { SKIPPABLE = 0x184D2A50, CONTAINER_FORMAT = 2, MAGIC_BYTES = 8 };
+enum { SKIPPABLE = 0x184D2A50, CONTAINER_FORMAT = 3, MAGIC_BYTES = 8 };
 
 enum {
     AT_SIZE = 4,
@@ -115,8 +115,9 @@ enum container_err container_preamble_decode(struct slice bytes, struct slice *r
         get_le64(bytes.data + AT_CHECKSUM) !=
             checksum(slice_of(bytes.data + AT_MAGIC, size - AT_MAGIC), 0))
         return CONTAINER_E_DAMAGED;
-    if (get_le32(bytes.data + AT_FORMAT) != CONTAINER_FORMAT)
-        return CONTAINER_E_VERSION;
+    uint32_t format = get_le32(bytes.data + AT_FORMAT);
+    if (format != CONTAINER_FORMAT)
+        return format < CONTAINER_FORMAT ? CONTAINER_E_OLDER : CONTAINER_E_VERSION;
     if (header_bytes > CONTAINER_HEADER_BYTES_MAX || header_bytes != size - AT_HEADER)
         return CONTAINER_E_DAMAGED;
     struct slice header = slice_of(bytes.data + AT_HEADER, header_bytes);

@@ -5,7 +5,7 @@
  *
  * Preamble:
  *   0 skippable frame, 0x184D2A50 (4) | 4 bytes after this field (4) | 8 checksum of the rest (8) |
- *   16 magic "HFSEALED" (8) | 24 format, 2 (4) | 28 header bytes (4) | 32 signer (32) |
+ *   16 magic "HFSEALED" (8) | 24 format, 3 (4) | 28 header bytes (4) | 32 signer (32) |
  *   64 signature (64) | 128 header
  * Content:
  *   one zstd frame per CONTAINER_FRAME_BYTES; the last may be shorter

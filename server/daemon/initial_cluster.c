@@ -49,15 +49,14 @@ static enum exit_code read_alone(struct initial_cluster *c, const struct options
 static enum membership_err ids_choose(struct initial_cluster *c, const struct node_record *r,
                                       const char *token)
 {
+    c->listed_id = membership_cluster_id(&c->listed);
+    if (r->state != STATE_PROMOTED)
+        return MEMBERSHIP_OK;
     struct membership native;
     membership_init(&native);
     enum membership_err err = membership_copy_native(&native, &c->listed, token);
-    c->native_id = membership_native_cluster_id(&native);
-    c->listed_id = membership_cluster_id(&c->listed);
-    if (err == MEMBERSHIP_OK && r->state == STATE_PROMOTED) {
-        c->listed_id = c->native_id;
+    if (err == MEMBERSHIP_OK)
         err = membership_copy(&c->listed, &native);
-    }
     membership_done(&native);
     return err;
 }

@@ -14,10 +14,6 @@ struct initial_cluster {
         listed;              /* empty if discovery failed, and the data directory has the members */
     struct membership alone; /* just this node, with an ID that no cluster has */
     uint64_t listed_id;      /* the cluster ID that goes with `listed`; 0 if that is empty */
-    /* The native cluster ID that the list implies (membership.h); 0 if it is empty. Unlike
-     * listed_id, it is the same on all nodes with the same flags, whichever build created their
-     * data. */
-    uint64_t native_id;
     /* Hashes of the token with this node's peer URLs, and with each listed member's; then 0. */
     uint64_t address_ids[RAFT_MEMBERS_MAX + 2];
     struct former_cluster former;

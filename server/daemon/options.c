@@ -629,7 +629,7 @@ void options_print_help(int fd)
         "Exit codes: 0 removed from the cluster, 1 failure, 2 usage error, 3 address in use,\n"
         "4 data belongs to another cluster, 5 data directory in use, 6 disk full, 7 corrupt data,\n"
         "8 disk failure, 9 empty data directory for an existing member, 10 --io-engine not\n"
-        "supported by the kernel, 11 data written by a newer version, 12 removed by\n"
+        "supported by the kernel, 11 data written by another version, 12 removed by\n"
         "--force-new-cluster (keep the data), 13 damaged data (restart to repair), 14 standby\n"
         "needs a new copy (move its data aside). After SIGTERM or SIGINT, the process shuts down\n"
         "and dies of that signal; as PID 1, it exits with 0.\n");

@@ -100,7 +100,7 @@ static void quorum_judge(struct health *h, const struct evidence *e)
 
 /* ---- members ---- */
 
-/* A leader of an earlier release does not report the progress of its followers. */
+/* Only a member list from the leader has the progress of its followers. */
 static void progress_judge(const struct health *h, struct health_member *m)
 {
     if (h->view->state->leader == h->leader->id) {

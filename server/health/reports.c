@@ -26,10 +26,7 @@ struct health_following health_following(const Holdfastpb__MemberStatsResponse *
 {
     if (report && report->view)
         return (struct health_following){ report->view->leader, report->view->term };
-    if (!report || report->n_leader_changes == 0)
-        return (struct health_following){ 0 };
-    const Holdfastpb__LeaderChange *last = report->leader_changes[report->n_leader_changes - 1];
-    return (struct health_following){ last->leader, last->term };
+    return (struct health_following){ 0 };
 }
 
 bool health_is_member(const Holdfastpb__MemberStatsResponse *response)

@@ -53,7 +53,6 @@ struct node_options {
     const struct membership_urls *own_peer; /* those, and how --initial-cluster spells them */
     const char *zone;                       /* "": none */
     uint32_t leader_priority;
-    uint64_t listed_id;             /* the native cluster ID that --initial-cluster implies */
     uint64_t token_hash;            /* of --initial-cluster-token */
     bool may_restore;               /* --if-empty=restore applies to this node */
     bool only_joins;                /* blank, under a provisional identity; it never bootstraps */

@@ -20,6 +20,7 @@ static enum exit_code exit_code_of_store(enum store_err err)
     case STORE_E_NOSPACE:
         return EXIT_CODE_NO_SPACE;
     case STORE_E_VERSION:
+    case STORE_E_OLDER:
         return EXIT_CODE_VERSION;
     case STORE_E_FOREIGN:
         return EXIT_CODE_FOREIGN_DATA;
@@ -41,6 +42,7 @@ static enum exit_code exit_code_of_journal(enum journal_err err)
     case JOURNAL_E_NOSPACE:
         return EXIT_CODE_NO_SPACE;
     case JOURNAL_E_VERSION:
+    case JOURNAL_E_OLDER:
         return EXIT_CODE_VERSION;
     case JOURNAL_E_FOREIGN:
         return EXIT_CODE_FOREIGN_DATA;

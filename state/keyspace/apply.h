@@ -42,8 +42,6 @@ struct keyspace_write {
     uint64_t password_epoch; /* of the user's token; 0: no token */
     bool has_no_space;       /* a NOSPACE alarm is active */
     bool allows_background;  /* a large delete may become a background delete */
-    /* A revocation hashes only its first KEYSPACE_REVOKE_HASHED_KEYS keys (a feature level). */
-    bool limits_revoke_hash;
     /* From etcd's log. It must have the same effect as on a member that found it in etcd's
      * database, so our own limits do not apply, and rows get no fields that etcd lacks. */
     bool is_translated;

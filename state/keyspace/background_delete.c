@@ -92,7 +92,7 @@ enum keyspace_err background_revoke_is_due(struct keyspace_write *w,
 {
     struct keyspace *ks = w->ks;
     struct keyspace_revoke *state = &ks->revoke;
-    bool is_hashed = w->limits_revoke_hash && w->sub >= KEYSPACE_REVOKE_HASHED_KEYS;
+    bool is_hashed = w->sub >= KEYSPACE_REVOKE_HASHED_KEYS;
     *ret_is_due = false;
     if (!w->allows_background || !is_hashed || state->is_short || r->n_ids > BACKGROUND_LEASES_MAX)
         return KEYSPACE_OK;
@@ -284,7 +284,6 @@ enum keyspace_err keyspace_background_continue(struct keyspace *ks, struct comma
         .ks = ks,
         .revision = d->before.revision + 1,
         .pos = d->pos,
-        .limits_revoke_hash = true,
         .is_background = true,
     };
     enum keyspace_err err =

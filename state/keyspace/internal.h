@@ -11,7 +11,7 @@
 /* Short keys deleted per slice of a revocation; well under a millisecond (I10). */
 enum { KEYSPACE_REVOKE_SLICE_KEYS = 300 };
 
-/* The keys of a revocation that the state hash covers (limits_revoke_hash). That is all keys of a
+/* The keys of a revocation that the state hash covers. That is all keys of a
  * typical lease. Changing this number changes the hash of existing logs. */
 enum { KEYSPACE_REVOKE_HASHED_KEYS = 8 };
 

@@ -152,7 +152,7 @@ static enum keyspace_err attached_delete(struct keyspace_write *w, int64_t lease
 {
     struct kv_record record;
     bool found;
-    w->skips_hash = w->limits_revoke_hash && w->sub >= KEYSPACE_REVOKE_HASHED_KEYS;
+    w->skips_hash = w->sub >= KEYSPACE_REVOKE_HASHED_KEYS;
     enum keyspace_err err = keyspace_get(w, key, false, &w->ks->scratch, &record, &found);
     if (err == KEYSPACE_OK && found) {
         struct kv_record tombstone = { .key = key, .tombstone = true };

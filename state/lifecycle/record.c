@@ -6,14 +6,14 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "base/older_format.h"
 #include "node_record.pb-c.h"
 #include "proto/pb_arena.h"
-#include "state/lifecycle/record_upgrade.h"
 #include "storage/disk/whole_file.h"
 
 enum { AT_CHECKSUM = 0, AT_MAGIC = 8, AT_FORMAT = 16, AT_SIZE = 20, AT_PAYLOAD = 24 };
 
-enum { FORMAT = 3, COPY_ALIGN_BYTES = 4096, FILE_BYTES_MAX = 4 * RECORD_MEMBERS_BYTES_MAX };
+enum { FORMAT = 4, COPY_ALIGN_BYTES = 4096, FILE_BYTES_MAX = 4 * RECORD_MEMBERS_BYTES_MAX };
 
 static const char magic[] = "HFIDENT";
 
@@ -34,8 +34,9 @@ const char *record_strerror(int err)
         return "the identity file is damaged or missing; move the directory aside, and start with "
                "an empty one to have this node replaced";
     case EPROTO:
-        return "the identity file was written by a newer version of this program, or by a "
-               "development build";
+        return "the identity file was written by a newer version of this program";
+    case EPROTONOSUPPORT:
+        return "it " OLDER_FORMAT_TEXT;
     case E2BIG:
         return "the names and URLs of the initial members exceed 64 KiB";
     case EWOULDBLOCK:
@@ -150,8 +151,9 @@ static int copy_decode(struct slice in, struct node_record *ret_record)
     if (size > in.size - AT_PAYLOAD ||
         get_le64(in.data + AT_CHECKSUM) != checksum_of(in.data, size))
         return -EBADMSG;
-    if (get_le32(in.data + AT_FORMAT) != FORMAT)
-        return -EPROTO;
+    uint32_t format = get_le32(in.data + AT_FORMAT);
+    if (format != FORMAT)
+        return format < FORMAT ? -EPROTONOSUPPORT : -EPROTO;
     struct arena a;
     arena_init(&a, 4 * FILE_BYTES_MAX);
     const Holdfastpb__NodeRecord *pb = (const Holdfastpb__NodeRecord *)pb_arena_unpack(
@@ -163,8 +165,17 @@ static int copy_decode(struct slice in, struct node_record *ret_record)
     return is_valid ? 0 : -EPROTO;
 }
 
+/* Up to format 2, the file was one copy with a checksum of all its other bytes. */
+static bool is_single_copy_format(struct slice file)
+{
+    return file.size >= AT_PAYLOAD && get_le32(file.data + AT_FORMAT) <= 2 &&
+           get_le64(file.data + AT_CHECKSUM) == checksum_of(file.data, file.size - AT_PAYLOAD);
+}
+
 static int file_decode(struct slice file, struct node_record *ret_record)
 {
+    if (is_single_copy_format(file))
+        return -EPROTONOSUPPORT;
     struct slice second = slice_of(file.data + file.size / 2, file.size / 2);
     int err = copy_decode(file, ret_record);
     if (err == -EBADMSG)
@@ -181,8 +192,9 @@ int record_load(struct io *io, int dir_fd, struct node_record *ret_record)
         bytes ? whole_file_load(io, dir_fd, LAYOUT_RECORD_FILE, bytes, FILE_BYTES_MAX) : -ENOMEM;
     const struct slice file = slice_of(bytes, size < 0 ? 0 : (size_t)size);
     int err = size < 0 ? (int)size : file_decode(file, ret_record);
-    if (err == -ENOENT || err == -EBADMSG)
-        err = record_upgrade_load(io, dir_fd, err == -ENOENT ? NULL : &file, ret_record);
+    /* A node of 0.9 that had left its cluster had only this file, and must not pass for new. */
+    if (err == -ENOENT && whole_file_load(io, dir_fd, "former-peers", bytes, FILE_BYTES_MAX) >= 0)
+        err = -EPROTONOSUPPORT;
     free(bytes);
     return err;
 }

@@ -4,11 +4,12 @@
  * repair marker. The file is replaced atomically. It has two identical copies, each padded to a
  * multiple of 4 KiB, so that one damaged sector loses nothing. A copy is little-endian:
  *   0 checksum of the next three fields and the payload (8) | 8 magic "HFIDENT" and a zero (8) |
- *   16 format, 3 (4) | 20 payload bytes (4) | 24 payload: holdfastpb.NodeRecord
+ *   16 format, 4 (4) | 20 payload bytes (4) | 24 payload: holdfastpb.NodeRecord
  *
  * Owner:  the caller. Plain data of about 75 KiB, copied by assignment.
  * Thread: one at a time per directory. Blocking: call before the loop starts, or from a job.
- * Errors: -errno. -EBADMSG means damage, and -EPROTO the format of another version. */
+ * Errors: -errno. -EBADMSG means damage, -EPROTO a newer format, and -EPROTONOSUPPORT an older one.
+ */
 #ifndef STATE_LIFECYCLE_RECORD_H
 #define STATE_LIFECYCLE_RECORD_H
 
@@ -111,7 +112,7 @@ struct node_record {
     bool has_seen_twin;       /* another installation owns the archive, so never restore it */
     bool has_yielded;         /* the directory must not be used again */
     bool is_archived;         /* it is being replaced, and the archive has all of its writes */
-    bool needs_rewrite;       /* not stored: a copy is damaged, or the format is that of 0.9.0 */
+    bool needs_rewrite;       /* not stored: a copy is damaged */
 
     size_t bootstrap_bytes;
     uint8_t bootstrap[BOOTSTRAP_BYTES_MAX]; /* state/members/bootstrap.h */

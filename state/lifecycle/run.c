@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "state/lifecycle/record_upgrade.h"
 #include "state/lifecycle/switch.h"
 
 /* ---- committing ---- */
@@ -74,12 +73,10 @@ static int record_refresh(struct io *io, int dir_fd, struct node_record *r)
     if (!has_changed && !r->needs_rewrite)
         return 0;
     if (r->needs_rewrite)
-        LOG_WARNF("rewriting the identity file, which has a damaged copy or an earlier format");
+        LOG_WARNF("rewriting the identity file, which has a damaged copy");
     r->staging = STAGING_DONE;
     r->is_archived = r->needs_rewrite = false;
     int err = record_save(io, dir_fd, r);
-    if (err == 0)
-        record_upgrade_finish(io, dir_fd);
     return err == -ENOSPC && !has_changed ? 0 : err;
 }
 

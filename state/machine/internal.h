@@ -42,6 +42,7 @@ struct machine {
     struct membership *membership;
     uint64_t membership_changes;
     struct machine_state state; /* machine_newest; includes a copy of the keyspace's state */
+    int64_t converted_revision; /* at the end of etcd's log; 0: unknown. Not stored */
     struct machine_alarms alarms;
     struct replication_slots repl_slots;
     struct succession succession;

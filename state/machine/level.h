@@ -14,19 +14,6 @@
 
 #include "command.pb-c.h"
 
-/* From this level on, the state hash covers only the first keys that a lease revocation deletes, so
- * that it can become a background delete (state/keyspace/background_delete.h). */
-enum { MACHINE_LEVEL_BACKGROUND_REVOKE = 2 };
-
-/* From this level on, a leader makes commit offers (raft/offer.c). */
-enum { MACHINE_LEVEL_OFFERS = 3 };
-
-/* From this level on, the log may hold compressed values (state/keyspace/compressed.h). */
-enum { MACHINE_LEVEL_COMPRESSED = 4 };
-
-/* From this level on, the leader reports incidents (incident.h). */
-enum { MACHINE_LEVEL_INCIDENTS = 5 };
-
 uint32_t machine_level_max(void);
 
 /* Returns the lowest level at which a known command may be proposed and applied. */

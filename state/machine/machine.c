@@ -138,6 +138,12 @@ uint64_t machine_converted_hash(struct raft_pos applied, int64_t revision)
     return checksum_u64(checksum_u64(applied.term, applied.index), (uint64_t)revision);
 }
 
+bool machine_is_unwritten(const struct machine *m)
+{
+    return m->state.revision <= 1 || m->state.revision == m->converted_revision ||
+           m->state.cluster_hash == MACHINE_CLUSTER_HASH_CONVERTED;
+}
+
 const struct machine_alarms *machine_alarms(const struct machine *m)
 {
     return &m->alarms;
@@ -540,8 +546,10 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
     ASSERT(header->pos.index == m->state.applied.index + 1);
     ASSERT(header->pos.term >= m->state.applied.term);
     /* Translated entries have no request ID, unlike a leader's first entry. */
-    bool is_translated =
-        m->state.cluster_hash == MACHINE_CLUSTER_HASH_CONVERTED && header->request_id == 0;
+    bool is_converted = m->state.cluster_hash == MACHINE_CLUSTER_HASH_CONVERTED;
+    bool is_translated = is_converted && header->request_id == 0;
+    if (is_converted)
+        m->converted_revision = m->state.revision;
     struct machine_write w = {
         .m = m,
         .entry = {
@@ -555,7 +563,6 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
             .password_epoch = header->password_epoch,
             .has_no_space = machine_alarm_is_on(&m->alarms, 0, MACHINE_ALARM_NOSPACE),
             .allows_background = p->phase == PENDING_NONE && !is_translated,
-            .limits_revoke_hash = m->state.feature_level >= MACHINE_LEVEL_BACKGROUND_REVOKE,
             .is_translated = is_translated,
         },
     };

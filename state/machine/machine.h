@@ -67,9 +67,13 @@ uint64_t machine_state_hash(const struct machine_state *state);
 uint64_t machine_converted_hash(struct raft_pos applied, int64_t revision);
 
 /* Their feature level, which must not depend on the version that converts a member. */
-enum { MACHINE_LEVEL_CONVERTED = 2 };
+enum { MACHINE_LEVEL_CONVERTED = 1 };
 
 struct machine;
+
+/* Whether no key has been written since the cluster was created, or converted from etcd. A
+ * conversion is known only if this machine was opened on the converted state. */
+bool machine_is_unwritten(const struct machine *m);
 
 /* Opens the machine and its keyspace. `membership` is borrowed and modified in place. */
 enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct membership *membership,

@@ -282,14 +282,6 @@ struct raft_config membership_to_raft_config(const struct membership *m)
     return config;
 }
 
-uint64_t membership_native_cluster_id(const struct membership *m)
-{
-    uint64_t hash = 0;
-    for (uint32_t i = 0; i < m->member_count; i++)
-        hash = checksum_u64(hash, m->members[i].id);
-    return hash != 0 ? hash : 1;
-}
-
 void membership_initial_hash(const struct membership *m, uint8_t ret_hash[MEMBERSHIP_HASH_BYTES])
 {
     uint64_t hash = 0;

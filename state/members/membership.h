@@ -3,8 +3,8 @@
  * A value type. Encoded as holdfastpb.Membership, it is the payload of a RAFT_ENTRY_CONFIG and is
  * kept in the store. The initial IDs are the ones that etcd derives from the same flags: a member's
  * ID is the SHA-1 of its sorted peer URLs and the cluster token, and the cluster's ID is the SHA-1
- * of the sorted member IDs. *Native* IDs follow the same scheme with XXH3. Added members and
- * promoted standbys get those, as did the initial members of earlier builds.
+ * of the sorted member IDs. *Native* member IDs follow the same scheme with XXH3. Added members and
+ * promoted standbys get those.
  *
  * Owner:    the caller; strings are valid until the membership is changed or freed.
  * Thread:   the owner's. membership_check_own may resolve names, so never call it on the loop.
@@ -170,9 +170,8 @@ uint64_t membership_member_id(const struct membership_urls *peer, const char *to
 uint64_t membership_joiner_id(const struct membership *m, const struct membership_urls *peer,
                               const char *name, uint64_t cluster_id);
 
-/* Compute the cluster ID from the member IDs; never 0. */
+/* Computes the cluster ID from the member IDs; never 0. */
 uint64_t membership_cluster_id(const struct membership *m);
-uint64_t membership_native_cluster_id(const struct membership *m);
 
 /* Hashes the IDs and peer URLs, for initial members to compare when they connect. Names are
  * excluded: with --discovery-srv, a member learns its peers' names only from them. */

@@ -153,15 +153,6 @@ static uint32_t zone_of(const struct placement_matrix *m, uint32_t member)
     return set;
 }
 
-static bool has_old_voter(const struct placement_matrix *m)
-{
-    for (uint32_t i = 0; i < m->count; i++)
-        if (m->members[i].votes && m->members[i].source == PLACEMENT_OLD)
-            return true;
-    return false;
-}
-
-/* During a rolling upgrade the matrix has gaps, so all members get the same score. */
 static void score_all(const struct placement_matrix *m, struct placement_score *scores)
 {
     uint64_t hung_us = m->stall_us + 2 * quorum_disk_us(m);
@@ -172,8 +163,6 @@ static void score_all(const struct placement_matrix *m, struct placement_score *
         bool works = !scores[i].is_hung || m->members[i].disk_us <= WORKING_DISK_MAX_US;
         working |= (uint32_t)(m->members[i].votes && works) << i;
     }
-    if (has_old_voter(m))
-        return;
     uint32_t connected = 0;
     for (uint32_t i = 0; i < m->count; i++) {
         uint32_t others = working & maybe_reached_by(m, i) & ~(1u << i);
@@ -195,7 +184,7 @@ enum placement_cause placement_degradation(const struct placement_matrix *m, uin
     if (own->source == PLACEMENT_REPORTED && !own->is_idle &&
         placement_is_slower(own->disk_us, quorum_disk_us(m)))
         return PLACEMENT_DISK;
-    if (size_of(reached_by(m, member)) == 1 || has_old_voter(m))
+    if (size_of(reached_by(m, member)) == 1)
         return PLACEMENT_NONE;
     uint64_t best_us = PLACEMENT_BROKEN;
     for (uint32_t i = 0; i < m->count; i++) {

@@ -19,7 +19,6 @@ enum { PLACEMENT_MARGIN_US = 20 * 1000 };
 
 enum placement_source {
     PLACEMENT_SILENT,   /* no recent report; its disk is known only through other members */
-    PLACEMENT_OLD,      /* it is connected, but its release sends no reports */
     PLACEMENT_REPORTED, /* also for the member that holds the matrix */
 };
 

@@ -61,7 +61,6 @@ static uint64_t checksum_of(const uint8_t *bytes, size_t size)
     return checksum(slice_of(bytes + AT_MAGIC, size - AT_MAGIC), 0);
 }
 
-/* Earlier builds reject the longer form, and so repair the node without the position. */
 size_t repair_marker_encode(uint8_t *to, const struct repair_marker *marker)
 {
     size_t size = marker->discarded.index > 0 ? REPAIR_MARKER_BYTES_MAX : REPAIR_MARKER_BYTES;

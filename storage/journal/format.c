@@ -86,8 +86,9 @@ enum journal_verdict journal_page_decode(const uint8_t *in, enum journal_page_ki
     if (memcmp(in + PAGE_AT_MAGIC, page_magics[kind], MAGIC_BYTES) != 0 ||
         get_le64(in + PAGE_AT_SUM) != page_sum(in))
         return JOURNAL_VERDICT_BAD;
-    if (get_le32(in + PAGE_AT_FORMAT) != JOURNAL_PAGE_FORMAT)
-        return JOURNAL_VERDICT_VERSION;
+    uint32_t format = get_le32(in + PAGE_AT_FORMAT);
+    if (format != JOURNAL_PAGE_FORMAT)
+        return format < JOURNAL_PAGE_FORMAT ? JOURNAL_VERDICT_OLDER : JOURNAL_VERDICT_VERSION;
     if (get_le64(in + PAGE_AT_CLUSTER) != owner->cluster_id ||
         memcmp(in + PAGE_AT_INCARNATION, owner->incarnation, INCARNATION_BYTES) != 0)
         return JOURNAL_VERDICT_FOREIGN;
@@ -202,6 +203,8 @@ enum journal_verdict journal_batch_header_decode(struct slice in, const struct j
                                                                  : JOURNAL_VERDICT_BAD;
     if (get_le64(from + BATCH_AT_HEADER_SUM) != batch_header_sum(from, owner->seed))
         return JOURNAL_VERDICT_BAD;
+    if (get_le32(from + BATCH_AT_FORMAT) < JOURNAL_BATCH_FORMAT)
+        return JOURNAL_VERDICT_OLDER;
     if (batch_is_unknown(from))
         return JOURNAL_VERDICT_VERSION;
     *ret_header = (struct journal_batch_header){

@@ -75,7 +75,8 @@ enum journal_verdict {
     JOURNAL_VERDICT_OK,
     JOURNAL_VERDICT_BLANK,   /* all zeros */
     JOURNAL_VERDICT_BAD,     /* fails verification */
-    JOURNAL_VERDICT_VERSION, /* valid, but in an unknown format */
+    JOURNAL_VERDICT_VERSION, /* valid, but in a newer format */
+    JOURNAL_VERDICT_OLDER,   /* valid, but in an older format */
     JOURNAL_VERDICT_FOREIGN, /* valid, but belongs to another cluster or data directory */
 };
 

@@ -21,6 +21,7 @@
 #include "base/assert.h"
 #include "base/error.h"
 #include "base/io.h"
+#include "base/older_format.h"
 #include "raft/types.h"
 
 #define JOURNAL_ERRORS(X)                                                              \
@@ -31,6 +32,7 @@
     X(JOURNAL_E_FULL, "all journal segments are in use until a flush frees them")      \
     X(JOURNAL_E_TOO_LARGE, "a batch does not fit in a journal segment")                \
     X(JOURNAL_E_VERSION, "the journal was written by a newer version of this program") \
+    X(JOURNAL_E_OLDER, "the journal " OLDER_FORMAT_TEXT)                               \
     X(JOURNAL_E_FOREIGN, "the journal belongs to another cluster or data directory")   \
     X(JOURNAL_E_CORRUPT, "durable journal entries are damaged")
 

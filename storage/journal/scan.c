@@ -75,6 +75,8 @@ static enum journal_err header_read(struct journal *j, struct journal_scan *scan
     if (found->verdict == JOURNAL_VERDICT_OK || found->verdict == JOURNAL_VERDICT_BLANK ||
         found->verdict == JOURNAL_VERDICT_BAD)
         return JOURNAL_OK;
+    if (found->verdict == JOURNAL_VERDICT_OLDER)
+        return FAIL(scan->error, JOURNAL_E_OLDER, "journal/%08u.seg " OLDER_FORMAT_TEXT, s->id);
     bool foreign = found->verdict == JOURNAL_VERDICT_FOREIGN;
     error_set(scan->error, "journal/%08u.seg %s", s->id,
               foreign ? "belongs to another cluster or data directory"
@@ -164,6 +166,8 @@ static enum journal_err segment_walk(struct journal *j, struct journal_scan *sca
         struct slice rest = slice_of(j->buffer + at, j->segment_bytes - at);
         struct journal_found_batch found = { .segment = s, .offset = at };
         enum journal_verdict verdict = journal_batch_header_decode(rest, &j->owner, &found.header);
+        if (verdict == JOURNAL_VERDICT_OLDER)
+            return FAIL(scan->error, JOURNAL_E_OLDER, "journal/%08u.seg " OLDER_FORMAT_TEXT, s->id);
         if (verdict == JOURNAL_VERDICT_VERSION)
             return FAIL(scan->error, JOURNAL_E_VERSION,
                         "journal/%08u.seg, byte %llu: unsupported format version", s->id,

@@ -51,6 +51,7 @@
 
 #include "base/arena.h"
 #include "base/error.h"
+#include "base/older_format.h"
 #include "storage/memory/record.h"
 #include "storage/store/store.h"
 
@@ -65,19 +66,19 @@ enum {
         SNAPSHOT_HEADER_BYTES + SNAPSHOT_META_BYTES_MAX + SNAPSHOT_ROW_BYTES_MAX,
 };
 
-#define SNAPSHOT_ERRORS(X)                                                                      \
-    X(SNAPSHOT_OK, "ok")                                                                        \
-    X(SNAPSHOT_E_NOMEM, "out of memory")                                                        \
-    X(SNAPSHOT_E_IO, "the store cannot be read or written")                                     \
-    X(SNAPSHOT_E_NOSPACE, "no disk space for a snapshot")                                       \
-    X(SNAPSHOT_E_CORRUPT, "a row in the store has a bad checksum")                              \
-    X(SNAPSHOT_E_DIFFERS, "this member's state differs from another member's")                  \
-    X(SNAPSHOT_E_BUSY, "a flush is running, or too many snapshots are being sent")              \
-    X(SNAPSHOT_E_EXPIRED, "the snapshot was held for too long and has expired")                 \
-    X(SNAPSHOT_E_BAD, "a snapshot chunk is damaged or invalid")                                 \
-    X(SNAPSHOT_E_VERSION,                                                                       \
-      "the snapshot was written by a newer version of this program, or by a development build") \
-    X(SNAPSHOT_E_FOREIGN, "the chunk belongs to another cluster or snapshot")                   \
+#define SNAPSHOT_ERRORS(X)                                                               \
+    X(SNAPSHOT_OK, "ok")                                                                 \
+    X(SNAPSHOT_E_NOMEM, "out of memory")                                                 \
+    X(SNAPSHOT_E_IO, "the store cannot be read or written")                              \
+    X(SNAPSHOT_E_NOSPACE, "no disk space for a snapshot")                                \
+    X(SNAPSHOT_E_CORRUPT, "a row in the store has a bad checksum")                       \
+    X(SNAPSHOT_E_DIFFERS, "this member's state differs from another member's")           \
+    X(SNAPSHOT_E_BUSY, "a flush is running, or too many snapshots are being sent")       \
+    X(SNAPSHOT_E_EXPIRED, "the snapshot was held for too long and has expired")          \
+    X(SNAPSHOT_E_BAD, "a snapshot chunk is damaged or invalid")                          \
+    X(SNAPSHOT_E_VERSION, "the snapshot was written by a newer version of this program") \
+    X(SNAPSHOT_E_OLDER, "the snapshot " OLDER_FORMAT_TEXT)                               \
+    X(SNAPSHOT_E_FOREIGN, "the chunk belongs to another cluster or snapshot")            \
     X(SNAPSHOT_E_SEQ, "a snapshot chunk is missing or out of order")
 
 enum snapshot_err { SNAPSHOT_ERRORS(ERROR_CONSTANT) };

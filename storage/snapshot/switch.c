@@ -130,7 +130,8 @@ static enum store_err new_store_resolve(const char *data_dir, const struct store
     bool is_reset;
     struct raft_pos reset = { 0 };
     enum journal_err journal_err = journal_find_reset(journal, &is_reset, &reset);
-    if (journal_err == JOURNAL_E_VERSION || journal_err == JOURNAL_E_FOREIGN)
+    if (journal_err == JOURNAL_E_VERSION || journal_err == JOURNAL_E_OLDER ||
+        journal_err == JOURNAL_E_FOREIGN)
         return STORE_OK; /* opening the journal will report the error */
     if (journal_err != JOURNAL_OK && journal_err != JOURNAL_E_CORRUPT)
         return journal_err == JOURNAL_E_NOMEM ? STORE_E_NOMEM : STORE_E_IO;

@@ -4,7 +4,6 @@
  *   chunk 0:   header (record_row.h, 14 to 48 bytes, with the key size) | key | value ...
  *   or:        5 (1) | frame size (4, LE) | key check (4, LE) | header | key | the value as a zstd
  *              frame (compress.h). The key check covers the revision, the header and the key.
- *   or:        4 (1) | frame size (4, LE) | header | key | frame, as written by store format 6
  * A row holds from 1 to REV_TREE_CHUNK_BYTES bytes, to fit in a page, and chunk 0 at least the
  * header; key and value continue in later chunks. In an encrypted store, all these bytes form one
  * ciphertext (storage/disk/cipher.h), preceded by its size (4), with the LMDB key of chunk 0 as

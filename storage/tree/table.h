@@ -6,10 +6,10 @@
  * does not interpret.
  *
  *   LMDB key:  row key | inverted log index (8, BE), so that the newest change comes first
- *   value:     checksum (8) | flags (1): 1 tombstone, 2 key check | key check (4) | the row's bytes
+ *   value:     checksum (8) | flags (1): 1 tombstone | key check (4) | the row's bytes
  *
  * The key check covers the LMDB key, so that a search can verify its neighbors without reading
- * them. Rows written before store format 8 lack it, and nothing protects their log index.
+ * them.
  *
  * In an encrypted store, the checksum and the bytes are encrypted, the latter with the LMDB key as
  * associated data (storage/disk/cipher.h).

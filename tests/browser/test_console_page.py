@@ -498,7 +498,7 @@ def plant_restore_point(timeline, name, created_ms):
     xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits_withSeed
     xxh3.argtypes, xxh3.restype = (ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64), ctypes.c_uint64
     header = message((5, message((5, created_ms))))
-    checked = struct.pack("<8sII96x", b"HFSEALED", 2, len(header)) + header
+    checked = struct.pack("<8sII96x", b"HFSEALED", 3, len(header)) + header
     path = timeline / "restore-points" / name
     path.parent.mkdir(exist_ok=True)
     path.write_bytes(struct.pack("<IIQ", 0x184D2A50, 8 + len(checked), xxh3(checked, len(checked), 0)) + checked)

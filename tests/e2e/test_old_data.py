@@ -1,4 +1,4 @@
-"""What save_data.py has saved can still be read, with all its contents."""
+"""What save_data.py has saved can still be read, with all its contents. Older data is refused as such."""
 
 import glob
 import os
@@ -12,12 +12,13 @@ import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
 
 from harness.backup import restore_member, wait_archived
-from harness.cluster import Cluster, Node, free_ports, holdfastctl, status
+from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, run
 from harness.rpc import Client
 from save_data import COMPRESSIBLE, DATA, LEASE, SavedNode, key_flags, save_schema
 
 RELEASES = ["1.0"]
 SAVED = [name + suffix for name in RELEASES for suffix in ("", "-encrypted")]
+OLDER = "was written by an older version"
 
 
 @pytest.fixture
@@ -42,7 +43,7 @@ def expect_saved_data(client):
     assert client.prefix(b"journal/").count == 20
 
 
-@pytest.mark.parametrize("old", ["0.9", "0.9-encrypted", *SAVED], indirect=True)
+@pytest.mark.parametrize("old", SAVED, indirect=True)
 def test_data_of_an_earlier_version_is_readable(old):
     old.start().wait_ready()
     with Client(old.endpoint) as client:
@@ -99,34 +100,27 @@ def test_the_schema_has_only_grown(tmp_path, release):
     assert not definitions(f"{DATA}/{release}.schema") - definitions(tmp_path / "schema")
 
 
-def moved(node):
-    """Starts the node, and moves it to a peer URL that its flags do not name."""
-    member = status(node.start().wait_ready())["header"]["member_id"]
-    holdfastctl(node.endpoint, "member", "update", f"{member:x}", "--peer-urls", node.peer_url)
-    return node
+def files_in(directory):
+    return {path: path.read_bytes() for path in pathlib.Path(directory).rglob("*") if path.is_file()}
 
 
-def wiped(node):
-    node.kill()
-    shutil.rmtree(node.data_dir)
-    return node
+@pytest.mark.parametrize("old", ["unreleased"], indirect=True)
+def test_an_older_data_directory_is_refused_and_left_alone(old):
+    before = files_in(old.data_dir)
+    old.start().wait_for(OLDER)
+    assert old.wait_exit() == 11 and "holdfastctl snapshot save" in old.log
+    assert files_in(old.data_dir) == before
 
 
-@pytest.mark.parametrize("old", ["0.9"], indirect=True)
-def test_a_blank_member_recognises_its_cluster_by_the_native_id(old):
-    """The flags now imply etcd's cluster ID, but the other member still has the native one."""
-    added = Node("added", old.directory, *free_ports(2), ["--join", moved(old).peer_url])
-    try:
-        added.start().wait_ready()
-        wiped(old).start().wait_for("requesting to join the cluster")
-    finally:
-        added.kill()
-
-
-@pytest.mark.parametrize("old", ["0.9"], indirect=True)
-def test_a_blank_member_finds_the_archive_of_the_native_id(old, repository):
-    moved(old).stop()
-    old.flags += ["--backup-repository", repository]
-    holdfastctl(old.start().wait_ready().endpoint, "put", "key", "archived")
-    wait_archived(types.SimpleNamespace(nodes=[old]))
-    wiped(old).start().wait_for("the backup repository holds history")
+@pytest.mark.parametrize("old", ["unreleased"], indirect=True)
+def test_an_older_archive_is_refused_and_left_alone(old):
+    root = f"{old.directory}/repository"
+    before = files_in(root)
+    shutil.rmtree(old.data_dir)
+    for command in ["backup", "status"], ["backup", "verify"], ["backup", "prune"], ["restore", "--data-dir", old.data_dir]:
+        done = run([HOLDFASTCTL, *command, "--repository", f"file://{root}"], check=False)
+        output = (done.stdout + done.stderr).decode()
+        assert done.returncode != 0 and OLDER in output and "damaged" not in output and "repair" not in output
+    old.flags += ["--backup-repository", f"file://{root}"]
+    old.start().wait_for(OLDER)  # instead of bootstrapping
+    assert files_in(root) == before

@@ -11,7 +11,7 @@ import re
 import pytest
 
 from harness.backup import records, wait_archived
-from harness.cluster import BUILD, HOLDFASTCTL, HOLDFASTD, Cluster, holdfastctl, revision_of, run, wait_until
+from harness.cluster import BUILD, HOLDFASTCTL, HOLDFASTD, Cluster, Etcd, etcdctl, holdfastctl, revision_of, run, wait_until
 from harness.faults import Writers
 
 NEXT = os.path.join(BUILD, "next", "holdfastd")
@@ -122,3 +122,31 @@ def test_with_an_archive_and_a_standby(tmp_path):
             holdfastctl(standby.endpoint, "standby", "switch", "--from", cluster.endpoints)
             writers.verify(standby)
         assert "with a new copy" not in standby.log
+
+
+def converted(cluster, program):
+    """Writes a key under etcd, and another after all members have switched to the program."""
+    etcdctl(cluster.start().endpoints, "put", "key", "etcd")
+    crash_into(cluster, program)
+    holdfastctl(cluster.endpoints, "put", "key", "holdfast")
+    return cluster
+
+
+def crash_into(cluster, program):
+    for node in cluster.nodes:
+        node.kill()
+        node.program = program
+    cluster.start()
+
+
+def test_the_first_leader_of_a_converted_cluster_raises_the_level():
+    with Cluster(3, node_class=Etcd) as cluster:
+        assert b"No upgrade is in progress" in holdfastctl(converted(cluster, NEXT).endpoints, "upgrade").stdout
+
+
+def test_a_converted_cluster_can_roll_back_a_later_upgrade():
+    """Nothing was flushed, so the new version starts on the converted state too."""
+    with Cluster(1, node_class=Etcd) as cluster:
+        crash_into(converted(cluster, HOLDFASTD), NEXT)
+        holdfastctl(cluster.endpoints, "put", "key", "upgraded")
+        assert b"you can still roll back" in holdfastctl(cluster.endpoints, "upgrade").stdout

@@ -194,7 +194,6 @@ static struct peer_hello hello_of(uint64_t from, uint64_t to)
                                 .member_id = from,
                                 .to_member_id = to,
                                 .feature_level_max = 1,
-                                .takes_pings = true,
                                 .initial_cluster_hash = bootstrap_hello_hash(&bootstrap),
                                 .server_version = slice_of_text("3.7.1"),
                                 .peer_url_count = from == 3,
@@ -536,7 +535,7 @@ static void seed_snapshot(fuzz_seed_fn *add, void *owner)
                                          .pos = { 2, 9 },
                                          .last = true,
                                          .bytes = slice_of(bytes, sizeof bytes) };
-    struct peer_snapshot_ack ack = { 5, 1, PEER_SNAPSHOT_INSTALLED, true, false, true, 1 << 20 };
+    struct peer_snapshot_ack ack = { 5, 1, PEER_SNAPSHOT_INSTALLED, true, false, 1 << 20 };
     fuzz_put_u8(&writer, CORE_START_JOINT | CORE_START_COMPACTED);
     put_frame(peer_encode_snapshot_chunk(&chunk, FRAME_BYTES_MAX));
     put_event(CORE_SNAPSHOT_INSTALLED, 7);

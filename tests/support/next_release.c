@@ -5,12 +5,8 @@
 typeof(machine_level_max) __real_machine_level_max, __wrap_machine_level_max;
 typeof(machine_level_needed) __real_machine_level_needed, __wrap_machine_level_needed;
 
-uint32_t old_release_level;
-
 uint32_t __wrap_machine_level_max(void)
 {
-    if (old_release_level != 0)
-        return old_release_level;
     return __real_machine_level_max() + next_release_is_active();
 }
 

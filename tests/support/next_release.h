@@ -8,10 +8,6 @@
 #define TESTS_SUPPORT_NEXT_RELEASE_H
 
 #include <stdbool.h>
-#include <stdint.h>
-
-/* Unless 0, the whole program behaves as an earlier release, which supports only this level. */
-extern uint32_t old_release_level;
 
 /* Defined by each such program: whether the calling code behaves as the next release. */
 bool next_release_is_active(void);

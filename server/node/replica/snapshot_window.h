@@ -11,7 +11,7 @@
 
 #include "storage/snapshot/source.h"
 
-enum { SNAPSHOT_WINDOW_MIN = 4 }; /* chunks that a receiver of any release buffers */
+enum { SNAPSHOT_WINDOW_MIN = 4 }; /* chunks that every receiver buffers */
 
 struct snapshot_window {
     uint64_t peer_bytes; /* advertised by the receiver; set by the caller */

@@ -530,8 +530,7 @@ Test(peer_codec, snapshot_acks_round_trip)
 {
     for (int status = PEER_SNAPSHOT_OK; status <= PEER_SNAPSHOT_INSTALLED; status++) {
         struct peer_snapshot_ack ack = { 7,          5,          (enum peer_snapshot_status)status,
-                                         status & 1, status & 2, status & 4,
-                                         1 << 20 };
+                                         status & 1, status & 2, 1 << 20 };
         struct peer_out *out = peer_encode_snapshot_ack(&ack);
         struct received r = receive(out);
         struct peer_snapshot_ack back;
@@ -540,7 +539,7 @@ Test(peer_codec, snapshot_acks_round_trip)
         cr_assert_eq(back.next_seq, 5);
         cr_assert_eq(back.status, ack.status);
         cr_assert(back.lacks_space == ack.lacks_space && back.has_discarded == ack.has_discarded);
-        cr_assert(back.takes_zstd == ack.takes_zstd && back.window_bytes == ack.window_bytes);
+        cr_assert(back.window_bytes == ack.window_bytes);
         r.message->snapshot_ack->status = 0;
         cr_assert_not(peer_decode_snapshot_ack(r.message->snapshot_ack, &back));
         received_done(&r);
@@ -617,8 +616,8 @@ Test(peer_codec, decoders_survive_corrupt_input)
     decode_corrupted(peer_encode_forward(&forward, FRAME_MAX), &prng);
     struct peer_snapshot_chunk chunk = chunk_sample();
     decode_corrupted(peer_encode_snapshot_chunk(&chunk, FRAME_MAX), &prng);
-    decode_corrupted(peer_encode_snapshot_ack(&(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY,
-                                                                           true, true, true, 9 }),
+    decode_corrupted(peer_encode_snapshot_ack(
+                         &(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY, true, true, 9 }),
                      &prng);
     decode_corrupted(peer_encode_forward_query(&(struct peer_forward_query){ 7, 3 }), &prng);
     decode_corrupted(

@@ -6,11 +6,11 @@
 
 enum { FRAME_BYTES = PEER_FRAME_HEADER_BYTES + 5, MAX = 1000 };
 
-/* Head "abc", attachment "de", protocol version 2. Changing these bytes requires a new version. */
+/* Head "abc", attachment "de", protocol version 3. Changing these bytes requires a new version. */
 static const uint8_t golden[FRAME_BYTES] = {
-    0x48, 0x46, 0x50, 0x46, 0x02, 0x00, 0x00, 0x00, 0x03, 0x00, 0x00, 0x00, 0x02,
-    0x00, 0x00, 0x00, 0x9d, 0x29, 0xcc, 0x1d, 0x4d, 0xb5, 0xd9, 0x2d, 0x46, 0xd4,
-    0x51, 0xe8, 0x00, 0x76, 0xe8, 0x29, 0x61, 0x62, 0x63, 0x64, 0x65,
+    0x48, 0x46, 0x50, 0x46, 0x03, 0x00, 0x00, 0x00, 0x03, 0x00, 0x00, 0x00, 0x02,
+    0x00, 0x00, 0x00, 0x38, 0x6a, 0xcd, 0xb7, 0x37, 0x48, 0xce, 0xfe, 0x39, 0x8d,
+    0xb3, 0xaf, 0x66, 0xc7, 0x8b, 0xb0, 0x61, 0x62, 0x63, 0x64, 0x65,
 };
 
 static void frame_fill(uint8_t frame[FRAME_BYTES])
@@ -62,10 +62,10 @@ static const struct {
     enum peer_frame_err err;
 } rows[] = {
     { "wrong magic", 0, 0x46504648 + 1, PEER_FRAME_E_MAGIC },
-    { "a later version", 4, 3, PEER_FRAME_E_VERSION },
-    { "a development build", 4, 1, PEER_FRAME_E_VERSION },
+    { "a later version", 4, 4, PEER_FRAME_E_VERSION },
+    { "a development build", 4, 2, PEER_FRAME_E_VERSION },
     { "version 0", 4, 0, PEER_FRAME_E_VERSION },
-    { "reserved bytes in use", 4, 0x00010002, PEER_FRAME_E_BOUNDS },
+    { "reserved bytes in use", 4, 0x00010003, PEER_FRAME_E_BOUNDS },
     { "a head over its limit", 8, PEER_FRAME_HEAD_BYTES_MAX + 1, PEER_FRAME_E_BOUNDS },
     { "a frame over the limit", 12, MAX - PEER_FRAME_HEADER_BYTES - 3 + 1, PEER_FRAME_E_BOUNDS },
     { "an attachment length that overflows", 12, UINT32_MAX, PEER_FRAME_E_BOUNDS },

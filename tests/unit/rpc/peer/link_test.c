@@ -626,7 +626,7 @@ Test(peer_link, chunks_have_the_lowest_priority, .init = pair_up, .fini = rig_do
     peer_rig_run(&rig, b_has_chunks);
     cr_assert_eq(b->chunk_bytes, 100 * sizeof rows);
     cr_assert_eq(b->chunk.seq, 99);
-    struct peer_snapshot_ack ack = { 5, 100, PEER_SNAPSHOT_OK, false, false, false, 0 };
+    struct peer_snapshot_ack ack = { 5, 100, PEER_SNAPSHOT_OK, false, false, 0 };
     peer_net_send_snapshot_ack(b->net, a->id, &ack);
     peer_rig_run(&rig, a_has_an_ack);
     cr_assert_eq(a->ack.next_seq, 100);

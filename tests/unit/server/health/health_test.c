@@ -468,15 +468,9 @@ Test(health, a_deposed_leader_is_not_believed)
     cr_assert_eq(report.quorum, HEALTH_QUORUM_UNKNOWN);
 }
 
-Test(health, a_leader_of_an_earlier_release_has_no_view)
+Test(health, a_report_without_a_view_is_tolerated)
 {
-    Holdfastpb__LeaderChange change = { .leader = 2 }, *changes = &change;
-    state.leader = 0;
-    responses[0].view.leader = responses[2].view.leader = 2;
     responses[1].stats.view = NULL;
-    responses[1].stats.leader_changes = &changes;
-    responses[1].stats.n_leader_changes = 1;
-    expect("quorum", HEALTH_OK, "3 of 3");
     expect("failure-domains", HEALTH_UNKNOWN, "n2 has not reported its host");
 }
 

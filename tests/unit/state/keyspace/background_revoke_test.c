@@ -260,18 +260,7 @@ Test(background_revoke, is_not_started_for_a_migration)
     cr_assert_null(machine_rig_value(&rig, "k30"));
 }
 
-/* Existing logs must replay to the same hash, which covers every key. */
-Test(background_revoke, is_not_started_at_feature_level_1)
-{
-    rig.machine->state.feature_level = plain.machine->state.feature_level = 1;
-    fill(1, "k");
-    fill(2, "m");
-    cr_assert_not(start(revoke_also(revoke_of(a, 1), 2), NULL));
-    uint64_t hash = machine_state(rig.machine)->state_hash;
-    cr_assert_eq(hash, UINT64_C(0x7f2d7cc25a904d78), "%jx", (uintmax_t)hash);
-}
-
-Test(background_revoke, has_a_fixed_hash_at_feature_level_2)
+Test(background_revoke, has_a_fixed_hash)
 {
     fill(1, "k");
     fill(2, "m");

@@ -43,7 +43,7 @@ Test(lease_rows, a_lease_round_trips_through_the_etcd_format)
     arena_done(&arena);
 }
 
-/* Members at feature level 2 write such rows, and must agree on their exact bytes. */
+/* Members must agree on the exact bytes of these rows. */
 Test(lease_rows, a_row_without_a_grant_index_is_16_bytes_long)
 {
     const struct keyspace_lease old = { .id = 3, .ttl_s = 0x102, .remaining_s = 5 };

@@ -84,7 +84,7 @@ Test(node_record, golden_checksum_and_round_trip)
     cr_assert_eq(load(), -ENOENT);
     cr_assert_eq(save(&full), 0);
     first_copy(bytes);
-    cr_assert_eq(get_le64(bytes), 0x23f8366085555622, "the format has changed: %lx",
+    cr_assert_eq(get_le64(bytes), 0x1b6531076ebad589, "the format has changed: %lx",
                  get_le64(bytes));
     cr_assert_eq(load(), 0);
     cr_assert_arr_eq(&got, &full, sizeof full);
@@ -115,10 +115,12 @@ Test(node_record, a_truncated_file_or_another_format_is_refused)
         file_write("identity", slice_of(bytes, cut));
         cr_assert_eq(load(), -EBADMSG, "%zu bytes", cut);
     }
-    put_le32(bytes + AT_FORMAT, 4);
-    put_le64(bytes, checksum(slice_of(bytes + 8, size - 8), 0));
-    file_write("identity", slice_of(bytes, size));
-    cr_assert_eq(load(), -EPROTO);
+    for (uint32_t format = 3; format <= 5; format += 2) {
+        put_le32(bytes + AT_FORMAT, format);
+        put_le64(bytes, checksum(slice_of(bytes + 8, size - 8), 0));
+        file_write("identity", slice_of(bytes, size));
+        cr_assert_eq(load(), format == 3 ? -EPROTONOSUPPORT : -EPROTO);
+    }
 }
 
 Test(node_record, a_crash_leaves_the_old_or_the_new_record_and_a_load_makes_that_durable)
@@ -163,22 +165,12 @@ static const uint8_t old_identity[] = {
     0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x66, 0x6f, 0x72, 0x6d,
 };
 
-Test(node_record, the_files_of_an_earlier_version_are_converted)
+Test(node_record, a_directory_of_version_0_9_is_refused_as_older)
 {
-    file_write("former-peers", slice_of_text("http://a\nremoved=1f\n"));
-    cr_assert(load() == 0 && got.state == STATE_EMPTY && got.former.removed_id == 0x1f);
+    file_write("former-peers", slice_of_text("http://a\n"));
+    cr_assert_eq(lifecycle_start(io, ".", &got), -EPROTONOSUPPORT);
     file_write("identity", slice_of(old_identity, sizeof old_identity));
-    cr_assert(load() == 0 && got.state == STATE_MEMBER && got.cluster_id == 0x0102030405060708);
-    file_write("role", slice_of_text("founds +1000 d 5 a 1 2\n"));
-    cr_assert(load() == 0 && got.state == STATE_PROMOTED && got.promotion.point.hash_count == 2);
-    file_write("role", slice_of_text("joins 4f\n"));
-    cr_assert(load() == 0 && got.state == STATE_REJOINING && got.assigned.member_id == 0x4f);
-    file_write("role", slice_of_text("gollows\n"));
+    cr_assert_eq(lifecycle_start(io, ".", &got), -EPROTONOSUPPORT);
+    file_write("identity", slice_of(old_identity, sizeof old_identity - 1));
     cr_assert_eq(load(), -EBADMSG);
-    file_write("role", slice_of_text("follows\n"));
-    file_write("signed-sources", slice_of_text(""));
-    cr_assert_eq(lifecycle_start(io, ".", &got), 0);
-    cr_assert_eq(fake_disk_path_size(fake_io_disk(fake), "role"), -1);
-    cr_assert(load() == 0 && got.state == STATE_STANDBY && got.requires_signatures &&
-              !got.needs_rewrite);
 }

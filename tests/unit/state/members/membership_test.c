@@ -177,7 +177,6 @@ Test(membership, golden_native_ids)
                  membership_by_name(&m, "n1")->id);
     cr_assert_eq(membership_by_name(&m, "n2")->id, 0x6bac223d66dfffe1u, "%#lx",
                  membership_by_name(&m, "n2")->id);
-    cr_assert_eq(membership_native_cluster_id(&m), 0x6d1d9930a29ea591u);
     membership_done(&m);
     struct membership_urls none = { 0 };
     cr_assert_neq(membership_member_id(&none, "t", 1), membership_member_id(&none, "t", 2));

@@ -221,20 +221,6 @@ Test(placement, a_hung_leader_goes_only_if_a_quorum_can_work_without_it)
     EXPECT_MOVE(&m, A, C, PLACEMENT_DISK, true);
 }
 
-Test(placement, only_priority_and_hung_disks_count_during_a_rolling_upgrade)
-{
-    struct placement_matrix m = uniform(3, PLACEMENT_UNKNOWN, 0);
-    m.members[C].source = PLACEMENT_OLD;
-    set_link(&m, A, B, MS);
-    m.members[A].disk_us = 200 * MS;
-    EXPECT_STAY(&m, A);
-    cr_assert_eq(placement_degradation(&m, B), PLACEMENT_NONE);
-    m.members[C].priority = 1;
-    EXPECT_MOVE(&m, A, C, PLACEMENT_PRIORITY, false);
-    m.members[A].disk_us = 1000 * MS;
-    EXPECT_MOVE(&m, A, C, PLACEMENT_DISK, true);
-}
-
 /* ---- every connectivity graph ---- */
 
 static bool is_majority(const struct placement_matrix *m, uint32_t set)

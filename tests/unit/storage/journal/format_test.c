@@ -141,7 +141,8 @@ Test(journal_format, distinguishes_unknown_formats_and_resets_from_damage)
         put_le32(batch + 24, formats[i]);
         put_le64(batch + 8, checksum(slice_of(batch + 16, 112), owner.seed));
         cr_assert_eq(journal_batch_header_decode(slice_of(batch, PAGE), &owner, &read),
-                     JOURNAL_VERDICT_VERSION);
+                     formats[i] < JOURNAL_BATCH_FORMAT ? JOURNAL_VERDICT_OLDER
+                                                       : JOURNAL_VERDICT_VERSION);
     }
 }
 

@@ -173,22 +173,24 @@ Test(journal_recover, rejects_a_journal_from_another_cluster_or_directory)
     journal_rig_free(rig);
 }
 
-static void page_reseal_as_version_2(struct fake_disk *disk, const char *path, uint64_t at)
+static void page_reseal_as(struct fake_disk *disk, const char *path, uint64_t at, uint32_t format)
 {
     uint8_t page[PAGE];
     fake_disk_peek(disk, path, at, page, PAGE);
-    put_le32(page + 16, 2);
+    put_le32(page + 16, format);
     put_le64(page, checksum(slice_of(page + 8, PAGE - 8), 0));
     fake_disk_poke(disk, path, at, slice_of(page, PAGE));
 }
 
-Test(journal_recover, distinguishes_a_newer_version_from_damage)
+Test(journal_recover, distinguishes_other_versions_from_damage)
 {
     static const char *const paths[] = { "journal/00000001.seg", "journal/hard", "journal/mark" };
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         struct journal_rig *rig = journal_rig_filled(true);
         uint64_t at = i == 2 ? PAGE : 0; /* the first watermark is in the second slot */
-        page_reseal_as_version_2(fake_io_disk(rig->fake), paths[i], at);
+        page_reseal_as(fake_io_disk(rig->fake), paths[i], at, JOURNAL_PAGE_FORMAT - 1);
+        cr_assert_eq(journal_rig_open(rig), JOURNAL_E_OLDER, "%s", paths[i]);
+        page_reseal_as(fake_io_disk(rig->fake), paths[i], at, JOURNAL_PAGE_FORMAT + 1);
         cr_assert_eq(journal_rig_open(rig), JOURNAL_E_VERSION, "%s", paths[i]);
         journal_rig_free(rig);
     }

@@ -187,6 +187,7 @@ Test(journal_reset, refuses_batches_of_format_1)
         put_le64(batch, prev_sum);
         fake_disk_poke(disk, journal_rig_segment_path(1), at, slice_of(batch, BATCH));
     }
-    cr_assert_eq(journal_rig_open(rig), JOURNAL_E_VERSION, "%s", rig->recovery.error.message);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_E_OLDER, "%s", rig->recovery.error.message);
+    cr_assert(strstr(rig->recovery.error.message, OLDER_FORMAT_TEXT));
     journal_rig_free(rig);
 }

@@ -178,7 +178,7 @@ Test(snapshot_format, distinguishes_other_versions_from_damage)
     uint8_t bytes[sizeof golden_chunk];
     memcpy(bytes, golden_chunk, sizeof bytes);
     put_le32(bytes + 16, SNAPSHOT_FORMAT - 1);
-    cr_assert_eq(decode_resealed(bytes, sizeof bytes), SNAPSHOT_E_VERSION);
+    cr_assert_eq(decode_resealed(bytes, sizeof bytes), SNAPSHOT_E_OLDER);
     put_le32(bytes + 16, SNAPSHOT_FORMAT + 1);
     cr_assert_eq(decode_resealed(bytes, sizeof bytes), SNAPSHOT_E_VERSION);
 }

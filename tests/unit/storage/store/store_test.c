@@ -156,20 +156,16 @@ Test(store, golden_meta_row)
     cr_assert_eq(store_meta_put(raw_txn, raw_tree("meta"), &meta), STORE_OK);
     raw_commit();
     static const uint8_t golden[] = {
-        0x98, 0x5d, 0x31, 0xb8, 0xb9, 0x9c, 0xec, 0x95, /* sum */
+        0x33, 0xd5, 0x4e, 0x29, 0xe4, 0xe5, 0x84, 0x57, /* sum */
         9,    0,    0,    0,    0,    0,    0,    0,    /* revision */
-        0x08, 5,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
+        0x08, 9,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
         1,    0x52, 2,    'm',  'm',  0x60, 1,    0x68, 1, 0x72, 4, 0x08, 1, 0x10, 2, 0x72, 4, 0x08,
         2,    0x10, 4,    0x78, 6,    0x81, 1,    8,    0, 0,    0, 0,    0, 0,    0, 0x89, 1, 10,
         0,    0,    0,    0,    0,    0,    0,    0x91, 1, 11,   0, 0,    0, 0,    0, 0,    0,
     };
     uint8_t row[256];
     size_t size = meta_row_get(row, sizeof row);
-    cr_assert_eq(row[17], STORE_FORMAT);
-    row[17] = STORE_FORMAT_MIN; /* which has the same meta row, and is still read */
-    meta_row_checksum(row, size);
     cr_assert(slice_equal(slice_of(row, size), slice_of(golden, sizeof golden)));
-    meta_row_set(row, size);
     golden_state_expect();
     cr_assert_eq(rig.state.cluster_hash, 8);
 }
@@ -193,12 +189,13 @@ Test(store, rejects_any_other_format)
     cr_assert_eq(row[16], 0x08);
     cr_assert_eq(row[17], STORE_FORMAT);
     for (int is_newer = 0; is_newer <= 1; is_newer++) {
-        row[17] = is_newer ? STORE_FORMAT + 1 : STORE_FORMAT_MIN - 1;
+        row[17] = is_newer ? STORE_FORMAT + 1 : STORE_FORMAT - 1;
         meta_row_checksum(row, size);
         meta_row_set(row, size);
-        cr_assert_eq(store_rig_open(&rig), STORE_E_VERSION);
-        cr_assert_not_null(strstr(rig.error.message, "newer version"), "%s", rig.error.message);
-        cr_assert_not_null(strstr(rig.error.message, "development build"), "%s", rig.error.message);
+        cr_assert_eq(store_rig_open(&rig), is_newer ? STORE_E_VERSION : STORE_E_OLDER);
+        cr_assert_not_null(
+            strstr(rig.error.message, is_newer ? "newer version" : OLDER_FORMAT_TEXT), "%s",
+            rig.error.message);
     }
 }
 

@@ -373,8 +373,7 @@ static enum store_err key_get(struct kv_revision mod, struct kv_record *ret)
 
 static void key_expect(const struct kv_record *got, struct kv_record want)
 {
-    if (got->value.size == 0) /* format 4 cannot be verified without the value, and returns it */
-        want.value.size = 0;
+    want.value.size = 0;
     record_expect(got, &want);
 }
 
@@ -412,17 +411,10 @@ Test(rev_tree, dictionary_never_changes)
     cr_assert_eq(checksum(dictionary_bytes(), 0), 0xc809efe10df6bae9);
 }
 
-/* These rows are only read, because the output of zstd depends on its version. */
-Test(rev_tree, golden_compressed_rows)
+/* This row is only read, because the output of zstd depends on its version. */
+Test(rev_tree, golden_compressed_row)
 {
     static const char value[1024] = "kubelet has sufficient memory available";
-    static const char format_4[] =
-        "\x04\x3a\x00\x00\x00"                                         /* format, frame size */
-        "\x02\x00\x03\x80\x08\x00\x01\xee\x4d\x6c\x56\x67\x96\x18\xac" /* header */
-        "key"
-        "\x28\xb5\x2f\xfd\x60\x00\x03\x85\x01\x00\x84\x02\x6b\x75\x62\x65\x6c\x65\x74\x20"
-        "\x68\x61\x73\x20\x73\x75\x66\x66\x69\x63\x69\x65\x6e\x74\x20\x6d\x65\x6d\x6f\x72"
-        "\x79\x20\x61\x76\x61\x69\x6c\x61\x62\x6c\x65\x00\x01\x00\xa8\x5e\x81\x32";
     static const char format_5[] =
         "\x05\x1c\x00\x00\x00"                                         /* format, frame size */
         "\xcb\xa8\xf6\xb0"                                             /* key check */
@@ -430,20 +422,16 @@ Test(rev_tree, golden_compressed_rows)
         "key"
         "\x28\xb5\x2f\xfd\x61\x01\x00\x03\x8d\x00\x00\x08\x00\x04\xfc\xd5\x71\x6f\x1b\x5e"
         "\x77\x84\x51\x74\x60\x80\x08\x4f";
-    const struct slice rows[] = { slice_of(format_4, sizeof format_4 - 1),
-                                  slice_of(format_5, sizeof format_5 - 1) };
     struct kv_record want = store_rig_record(slice_of_text("key"), slice_of(value, sizeof value),
                                              (struct kv_revision){ 2, 1 });
     static const uint8_t key[16] = { [7] = 2, [11] = 1 };
     struct kv_record got;
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        row_replace(key, rows[i]);
-        cr_assert_eq(record_get(want.mod, &arena, &got), STORE_OK);
-        record_expect(&got, &want);
-        cr_assert_eq(key_get(want.mod, &got), STORE_OK);
-        key_expect(&got, want);
-        damage_is_detected_or_harmless(&want, row_raw(key));
-    }
+    row_replace(key, slice_of(format_5, sizeof format_5 - 1));
+    cr_assert_eq(record_get(want.mod, &arena, &got), STORE_OK);
+    record_expect(&got, &want);
+    cr_assert_eq(key_get(want.mod, &got), STORE_OK);
+    key_expect(&got, want);
+    damage_is_detected_or_harmless(&want, row_raw(key));
 }
 
 Test(rev_tree, dictionary_shrinks_small_objects)

@@ -33,7 +33,7 @@ Test(snapshot_window, follows_the_link_and_the_receiver)
         const char *rule;
         uint64_t peer_bytes, chunk_ms, rtt_ms, chunks_min, chunks_max;
     } rows[] = {
-        { "an earlier release gets four chunks", 0, 5, 200, 4, 4 },
+        { "four chunks until the receiver states its limit", 0, 5, 200, 4, 4 },
         { "the receiver's limit holds", 2 << 20, 5, 200, 8, 8 },
         { "a long link is filled", 16 << 20, 5, 200, 41, 64 },
         { "a slow link is not flooded", 16 << 20, 500, 200, 4, 4 },
