@@ -29,6 +29,9 @@ static inline char *pb_string(const char *text)
     return (char *)(uintptr_t)text;
 }
 
+/* Begins the initializer of a holdfastpb message: { PB_OF(lease_rpc), .id = 1 }. */
+#define PB_OF(name) .base = PROTOBUF_C_MESSAGE_INIT(&holdfastpb__##name##__descriptor)
+
 /* A command of the log (command.proto): PB_COMMAND(TXN, txn, &request). */
 #define PB_COMMAND(kind, field, request)                                                       \
     ((Holdfastpb__Command){ .base = PROTOBUF_C_MESSAGE_INIT(&holdfastpb__command__descriptor), \

@@ -99,10 +99,11 @@ static void on_forward(void *owner, uint64_t member, const struct peer_forward *
 }
 
 static void on_forward_refused(void *owner, uint64_t member,
-                               const struct peer_forward_refused *refused)
+                               const Holdfastpb__ForwardRefused *refused)
 {
     (void)owner, (void)member;
-    ASSERT(refused->why >= PEER_REFUSED_NOT_LEADER && refused->why <= PEER_REFUSED_FEATURE_LEVEL);
+    ASSERT(refused->reason >= PEER_REFUSED_NOT_LEADER &&
+           refused->reason <= PEER_REFUSED_FEATURE_LEVEL);
 }
 
 static void on_link_error(void *owner, uint64_t member, const char *address, const char *why)
@@ -111,13 +112,13 @@ static void on_link_error(void *owner, uint64_t member, const char *address, con
     ASSERT(why[0] != '\0');
 }
 
-static void on_forward_query(void *owner, uint64_t member, const struct peer_forward_query *query)
+static void on_forward_query(void *owner, uint64_t member, const Holdfastpb__ForwardQuery *query)
 {
     (void)owner, (void)member, (void)query;
 }
 
 static void on_forward_query_result(void *owner, uint64_t member,
-                                    const struct peer_forward_query_result *reach)
+                                    const Holdfastpb__ForwardQueryResult *reach)
 {
     (void)owner, (void)member, (void)reach;
 }
@@ -130,15 +131,17 @@ static void on_join(void *owner, const struct peer_join_query *query,
     ret_response->member_id = strlen(query->name);
 }
 
-static void on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *request)
+static void on_rpc_request(void *owner, uint64_t member, const Holdfastpb__RpcRequest *request,
+                           struct slice payload)
 {
-    (void)owner, (void)member, (void)request;
+    (void)owner, (void)member, (void)payload, (void)request;
 }
 
-static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *response)
+static void on_rpc_response(void *owner, uint64_t member, const Holdfastpb__RpcResponse *response,
+                            struct slice payload)
 {
-    (void)owner, (void)member;
-    ASSERT(response->error.data[response->error.size] == '\0');
+    (void)owner, (void)member, (void)payload;
+    ASSERT(strlen(response->error) < FRAME_BYTES_MAX);
 }
 
 static void on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snapshot_chunk *chunk)
@@ -154,13 +157,13 @@ static void on_snapshot_chunk(void *owner, uint64_t member, const struct peer_sn
     IGNORE(!snapshot_chain_check(&header, meta, rows, snapshot_chain_start(header.id)), "any");
 }
 
-static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *request)
+static void on_lease_rpc(void *owner, uint64_t member, const Holdfastpb__LeaseRpc *request)
 {
     (void)owner, (void)member, (void)request;
 }
 
 static void on_lease_response(void *owner, uint64_t member,
-                              const struct peer_lease_response *response)
+                              const Holdfastpb__LeaseResponse *response)
 {
     (void)owner, (void)member, (void)response;
 }
@@ -171,7 +174,7 @@ static void on_ping(void *owner, uint64_t member, const struct peer_ping *ping)
     ASSERT(ping->link_count <= RAFT_MEMBERS_MAX);
 }
 
-static void on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapshot_ack *ack)
+static void on_snapshot_ack(void *owner, uint64_t member, const Holdfastpb__SnapshotAck *ack)
 {
     (void)owner, (void)member;
     ASSERT(ack->status >= PEER_SNAPSHOT_OK && ack->status <= PEER_SNAPSHOT_INSTALLED);
@@ -535,11 +538,14 @@ static void seed_snapshot(fuzz_seed_fn *add, void *owner)
                                          .pos = { 2, 9 },
                                          .last = true,
                                          .bytes = slice_of(bytes, sizeof bytes) };
-    struct peer_snapshot_ack ack = { 5, 1, PEER_SNAPSHOT_INSTALLED, true, false, 1 << 20 };
+    Holdfastpb__SnapshotAck ack = { PB_OF(snapshot_ack),    .snapshot_id = 5,
+                                    .next_seq = 1,          .status = PEER_SNAPSHOT_INSTALLED,
+                                    .lacks_space = true,    .has_discarded = false,
+                                    .window_bytes = 1 << 20 };
     fuzz_put_u8(&writer, CORE_START_JOINT | CORE_START_COMPACTED);
     put_frame(peer_encode_snapshot_chunk(&chunk, FRAME_BYTES_MAX));
     put_event(CORE_SNAPSHOT_INSTALLED, 7);
-    put_frame(peer_encode_snapshot_ack(&ack));
+    put_frame(peer_encode(&ack.base, NO_BYTES, FRAME_BYTES_MAX));
     seed_end(add, owner, "snapshot");
 }
 
@@ -562,14 +568,25 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
                                      true,
                                      NULL };
     fuzz_put_u8(&writer, CORE_START_VOTERS);
-    put_frame(peer_encode_rpc_request(&(struct peer_rpc_request){ 1, bytes }, FRAME_BYTES_MAX));
-    put_frame(peer_encode_rpc_response(&(struct peer_rpc_response){ 1, bytes, 1, bytes },
-                                       FRAME_BYTES_MAX));
-    put_frame(peer_encode_lease_rpc(&(struct peer_lease_rpc){ 1, 1, true, 1 }));
+    Holdfastpb__RpcRequest request = { PB_OF(rpc_request), .id = 1 };
+    Holdfastpb__RpcResponse response = { PB_OF(rpc_response), .id = 1, .error = pb_string("error"),
+                                         .index = 1 };
+    put_frame(peer_encode(&request.base, bytes, FRAME_BYTES_MAX));
+    put_frame(peer_encode(&response.base, bytes, FRAME_BYTES_MAX));
+    Holdfastpb__LeaseRpc lease_rpc = { PB_OF(lease_rpc), .context = 1, .id = 1, .renews = true,
+                                       .term = 1 };
+    put_frame(peer_encode(&lease_rpc.base, NO_BYTES, FRAME_BYTES_MAX));
     put_frame(peer_encode_timed_ping(&(struct peer_ping){ .seq = 1, .link_count = 2 }));
-    put_frame(peer_encode_lease_response(&(struct peer_lease_response){ 1, false, true, 2, 1 }));
-    put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
-    put_frame(peer_encode_forward_query_result(&(struct peer_forward_query_result){ 1, 1, 1 }));
+    Holdfastpb__LeaseResponse lease_response = {
+        PB_OF(lease_response), .context = 1, .refused = false,
+        .found = true,         .ttl_s = 2,   .remaining_s = 1
+    };
+    put_frame(peer_encode(&lease_response.base, NO_BYTES, FRAME_BYTES_MAX));
+    Holdfastpb__ForwardQuery forward_query = { PB_OF(forward_query), .term = 1, .context = 1 };
+    put_frame(peer_encode(&forward_query.base, NO_BYTES, FRAME_BYTES_MAX));
+    Holdfastpb__ForwardQueryResult forward_query_result = { PB_OF(forward_query_result), .term = 1,
+                                                            .context = 1, .last_index = 1 };
+    put_frame(peer_encode(&forward_query_result.base, NO_BYTES, FRAME_BYTES_MAX));
     put_frame(peer_encode_join_response(&(struct peer_join_response){
         CLUSTER, 4, "no", true, false, { 9, 2 }, true, true, 1, 5, 1, { "http://a:1" } }));
     fuzz_put_u8(&writer, OP_RECONNECT);
@@ -610,8 +627,9 @@ static void seeds(fuzz_seed_fn *add, void *owner)
                                     .user = slice_of_text("u"),
                                     .command = slice_of(command, sizeof command) };
     put_frame(peer_encode_forward(&forward, FRAME_BYTES_MAX));
-    struct peer_forward_refused refused = { 5, 2, PEER_REFUSED_BUSY };
-    put_frame(peer_encode_forward_refused(&refused));
+    Holdfastpb__ForwardRefused refused = { PB_OF(forward_refused), .request_id = 5, .term = 2,
+                                           .reason = PEER_REFUSED_BUSY };
+    put_frame(peer_encode(&refused.base, NO_BYTES, FRAME_BYTES_MAX));
     seed_end(add, owner, "others");
     struct peer_hello hello = hello_of(3, OWN);
     fuzz_put_u8(&writer, CORE_START_VOTERS);

@@ -4,14 +4,12 @@ bool peer_decode_all(struct slice head, struct slice attachment, struct arena *a
 {
     arena_reset(a);
     Holdfastpb__PeerMessage *m = peer_decode(head, a);
-    if (!m)
+    if (!m || !peer_message_is_valid(m, attachment))
         return false;
     struct raft_msg msg;
     struct peer_hello hello;
     struct peer_forward forward;
-    struct peer_forward_refused refused;
     struct peer_snapshot_chunk chunk;
-    struct peer_snapshot_ack ack;
     struct peer_join_query query;
     struct peer_join_response response;
     switch (m->message_case) {
@@ -21,12 +19,8 @@ bool peer_decode_all(struct slice head, struct slice attachment, struct arena *a
         return peer_decode_hello(m->hello, &hello);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD:
         return peer_decode_forward(m->forward, attachment, &forward);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REFUSED:
-        return peer_decode_forward_refused(m->forward_refused, &refused);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_CHUNK:
         return peer_decode_snapshot_chunk(m->snapshot_chunk, NULL, attachment, &chunk);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_ACK:
-        return peer_decode_snapshot_ack(m->snapshot_ack, &ack);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY:
         return peer_decode_join_query(m->join_query, &query);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE:
@@ -41,6 +35,8 @@ bool peer_decode_all(struct slice head, struct slice attachment, struct arena *a
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_RESPONSE:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RESPONSE:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REFUSED:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_ACK:
         return true;
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_BOOTSTRAP:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE__NOT_SET:

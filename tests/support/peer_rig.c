@@ -117,16 +117,16 @@ static void on_forward(void *owner, uint64_t member, const struct peer_forward *
 }
 
 static void on_forward_refused(void *owner, uint64_t member,
-                               const struct peer_forward_refused *refused)
+                               const Holdfastpb__ForwardRefused *refused)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
     n->forwards_refused++;
     n->forward_id = refused->request_id;
-    n->forward_why = refused->why;
+    n->forward_why = refused->reason;
 }
 
-static void on_forward_query(void *owner, uint64_t member, const struct peer_forward_query *query)
+static void on_forward_query(void *owner, uint64_t member, const Holdfastpb__ForwardQuery *query)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -135,7 +135,7 @@ static void on_forward_query(void *owner, uint64_t member, const struct peer_for
 }
 
 static void on_forward_query_result(void *owner, uint64_t member,
-                                    const struct peer_forward_query_result *query_result)
+                                    const Holdfastpb__ForwardQueryResult *query_result)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -151,30 +151,32 @@ static void on_join(void *owner, const struct peer_join_query *query,
     ret_response->member_id = strlen(query->name);
 }
 
-static void on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *request)
+static void on_rpc_request(void *owner, uint64_t member, const Holdfastpb__RpcRequest *request,
+                           struct slice payload)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
     n->rpc_requests++;
     n->rpc_id = request->id;
-    cr_assert_lt(request->payload.size, sizeof n->rpc_request);
-    memcpy(n->rpc_request, request->payload.data, request->payload.size);
+    cr_assert_lt(payload.size, sizeof n->rpc_request);
+    memcpy(n->rpc_request, payload.data, payload.size);
 }
 
-static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *response)
+static void on_rpc_response(void *owner, uint64_t member, const Holdfastpb__RpcResponse *response,
+                            struct slice payload)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
+    struct slice error = slice_of_text(response->error);
     n->rpc_responses++;
     n->rpc_index = response->index;
-    cr_assert_lt(response->error.size + response->payload.size, sizeof n->rpc_response);
-    memcpy(n->rpc_response, response->error.data, response->error.size);
-    if (response->payload.size > 0)
-        memcpy(n->rpc_response + response->error.size, response->payload.data,
-               response->payload.size);
+    cr_assert_lt(error.size + payload.size, sizeof n->rpc_response);
+    memcpy(n->rpc_response, error.data, error.size);
+    if (payload.size > 0)
+        memcpy(n->rpc_response + error.size, payload.data, payload.size);
 }
 
-static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *request)
+static void on_lease_rpc(void *owner, uint64_t member, const Holdfastpb__LeaseRpc *request)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -183,7 +185,7 @@ static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_r
 }
 
 static void on_lease_response(void *owner, uint64_t member,
-                              const struct peer_lease_response *response)
+                              const Holdfastpb__LeaseResponse *response)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -200,7 +202,7 @@ static void on_snapshot_chunk(void *owner, uint64_t member, const struct peer_sn
     n->chunk = *chunk;
 }
 
-static void on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapshot_ack *ack)
+static void on_snapshot_ack(void *owner, uint64_t member, const Holdfastpb__SnapshotAck *ack)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);

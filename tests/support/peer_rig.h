@@ -41,14 +41,14 @@ struct peer_rig_node {
     char forward_command[PEER_RIG_TEXT_BYTES];
     uint32_t forwards_refused;
     uint64_t forward_term;
-    enum peer_refusal forward_why;
+    Holdfastpb__ForwardRefused__Reason forward_why;
     uint32_t bootstraps;
     char bootstrap[PEER_RIG_TEXT_BYTES];
     size_t bootstrap_bytes;
     uint32_t queries;
-    struct peer_forward_query query;
+    Holdfastpb__ForwardQuery query;
     uint32_t query_results;
-    struct peer_forward_query_result query_result;
+    Holdfastpb__ForwardQueryResult query_result;
     uint32_t rpc_requests;
     uint64_t rpc_id;
     char rpc_request[PEER_RIG_TEXT_BYTES];
@@ -56,14 +56,14 @@ struct peer_rig_node {
     uint64_t rpc_index;
     char rpc_response[PEER_RIG_TEXT_BYTES]; /* the error followed by the response */
     int lease_rpcs;
-    struct peer_lease_rpc lease_rpc;
+    Holdfastpb__LeaseRpc lease_rpc;
     int lease_responses;
-    struct peer_lease_response lease_response;
+    Holdfastpb__LeaseResponse lease_response;
     uint32_t chunks;
     uint64_t chunk_bytes;
     struct peer_snapshot_chunk chunk; /* the last chunk; its bytes are no longer valid */
     uint32_t acks;
-    struct peer_snapshot_ack ack;
+    Holdfastpb__SnapshotAck ack;
     uint32_t hello_urls;      /* from the last Hello */
     const char *add_on_hello; /* if set, on_hello adds the sender with this URL */
     bool remove_in_handler;   /* on_raft removes the sender */

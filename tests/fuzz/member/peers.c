@@ -120,10 +120,9 @@ static int stats_request(void)
 void peer_step_request(struct recipe *r)
 {
     int fd = learner_connection();
-    struct peer_rpc_request request = {
-        .id = ++peers.last_id, .payload = recipe_message(r, &holdfastpb__leader_request__descriptor)
-    };
-    out_send(HARNESS_PEERS, fd, peer_encode_rpc_request(&request, FRAME_BYTES_MAX));
+    Holdfastpb__RpcRequest request = { PB_OF(rpc_request), .id = ++peers.last_id };
+    struct slice payload = recipe_message(r, &holdfastpb__leader_request__descriptor);
+    out_send(HARNESS_PEERS, fd, peer_encode(&request.base, payload, FRAME_BYTES_MAX));
 }
 
 void peer_step_forward(struct recipe *r)
@@ -156,12 +155,9 @@ void peer_step_dialled(struct recipe *r)
 void peer_step_response(struct recipe *r)
 {
     int fd = stats_request();
-    struct peer_rpc_response response = {
-        .id = last_request_id(),
-        .error = slice_of_text(""),
-        .payload = recipe_message(r, &holdfastpb__member_stats_response__descriptor),
-    };
-    out_send(HARNESS_PEERS, fd, peer_encode_rpc_response(&response, FRAME_BYTES_MAX));
+    Holdfastpb__RpcResponse response = { PB_OF(rpc_response), .id = last_request_id() };
+    struct slice payload = recipe_message(r, &holdfastpb__member_stats_response__descriptor);
+    out_send(HARNESS_PEERS, fd, peer_encode(&response.base, payload, FRAME_BYTES_MAX));
 }
 
 void peer_step_error(struct recipe *r)
@@ -170,6 +166,7 @@ void peer_step_error(struct recipe *r)
     int fd = stats_request();
     struct slice bytes = fuzz_take(&r->bytes, sizeof text - 1);
     memcpy(text, bytes.data, bytes.size);
-    struct peer_rpc_response response = { .id = last_request_id(), .error = slice_of_text(text) };
-    out_send(HARNESS_PEERS, fd, peer_encode_rpc_response(&response, FRAME_BYTES_MAX));
+    Holdfastpb__RpcResponse response = { PB_OF(rpc_response), .id = last_request_id(),
+                                         .error = text };
+    out_send(HARNESS_PEERS, fd, peer_encode(&response.base, NO_BYTES, FRAME_BYTES_MAX));
 }

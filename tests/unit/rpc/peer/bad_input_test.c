@@ -146,6 +146,31 @@ Test(peer_bad_input, each_kind_is_reported_once, .init = node_up, .fini = node_d
     }
 }
 
+Test(peer_bad_input, an_unexpected_attachment_never_reaches_a_handler, .init = node_up,
+     .fini = node_down)
+{
+    Holdfastpb__ForwardRefused refused = { PB_OF(forward_refused), .request_id = 1, .term = 1,
+                                           .reason = PEER_REFUSED_BUSY };
+    Holdfastpb__ForwardQuery query = { PB_OF(forward_query), .term = 1 };
+    Holdfastpb__ForwardQueryResult result = { PB_OF(forward_query_result), .term = 1 };
+    Holdfastpb__LeaseRpc rpc = { PB_OF(lease_rpc), .context = 1 };
+    Holdfastpb__LeaseResponse response = { PB_OF(lease_response), .context = 1 };
+    Holdfastpb__SnapshotAck ack = { PB_OF(snapshot_ack), .snapshot_id = 1, .next_seq = 1,
+                                    .status = PEER_SNAPSHOT_OK };
+    const ProtobufCMessage *bodies[] = { &refused.base, &query.base,    &result.base,
+                                         &rpc.base,     &response.base, &ack.base };
+    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
+        struct peer_rig_raw raw;
+        raw_up(&raw);
+        send_out(&raw, peer_encode(bodies[i], slice_of_text("x"), 1 << 20));
+        peer_rig_raw_wait_end(&raw);
+        peer_rig_raw_close(&raw);
+        cr_assert_eq(peer_net_counters(b->net)->frames_bad, i + 1);
+    }
+    cr_assert_eq(b->forwards_refused + b->queries + b->query_results + b->acks, 0);
+    cr_assert_eq(b->lease_rpcs + b->lease_responses, 0);
+}
+
 /* ---- Hellos ---- */
 
 static void hello_expect(const struct peer_hello *hello, const char *why, uint64_t member)

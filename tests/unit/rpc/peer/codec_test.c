@@ -451,19 +451,21 @@ Test(peer_codec, forwards_round_trip)
 
 Test(peer_codec, refused_forwards_round_trip)
 {
-    static const enum peer_refusal reasons[] = { PEER_REFUSED_NOT_LEADER, PEER_REFUSED_BUSY,
-                                                 PEER_REFUSED_FEATURE_LEVEL };
+    static const Holdfastpb__ForwardRefused__Reason reasons[] = { PEER_REFUSED_NOT_LEADER,
+                                                                  PEER_REFUSED_BUSY,
+                                                                  PEER_REFUSED_FEATURE_LEVEL };
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
-        struct peer_forward_refused refused = { 7, 3, reasons[i] };
-        struct peer_out *out = peer_encode_forward_refused(&refused);
+        Holdfastpb__ForwardRefused refused = { PB_OF(forward_refused), .request_id = 7, .term = 3,
+                                               .reason = reasons[i] };
+        struct peer_out *out = peer_encode(&refused.base, NO_BYTES, FRAME_MAX);
         struct received r = receive(out);
-        struct peer_forward_refused back;
-        cr_assert(peer_decode_forward_refused(r.message->forward_refused, &back));
+        Holdfastpb__ForwardRefused back = *r.message->forward_refused;
+        cr_assert(peer_message_is_valid(r.message, NO_BYTES));
         cr_assert_eq(back.request_id, 7);
         cr_assert_eq(back.term, 3);
-        cr_assert_eq(back.why, reasons[i]);
+        cr_assert_eq(back.reason, reasons[i]);
         r.message->forward_refused->reason = 77;
-        cr_assert_not(peer_decode_forward_refused(r.message->forward_refused, &back));
+        cr_assert_not(peer_message_is_valid(r.message, NO_BYTES));
         received_done(&r);
         free(out);
     }
@@ -529,19 +531,24 @@ Test(peer_codec, snapshot_chunks_round_trip)
 Test(peer_codec, snapshot_acks_round_trip)
 {
     for (int status = PEER_SNAPSHOT_OK; status <= PEER_SNAPSHOT_INSTALLED; status++) {
-        struct peer_snapshot_ack ack = { 7,          5,          (enum peer_snapshot_status)status,
-                                         status & 1, status & 2, 1 << 20 };
-        struct peer_out *out = peer_encode_snapshot_ack(&ack);
+        Holdfastpb__SnapshotAck ack = { PB_OF(snapshot_ack),
+                                        .snapshot_id = 7,
+                                        .next_seq = 5,
+                                        .status = (Holdfastpb__SnapshotAck__Status)status,
+                                        .lacks_space = status & 1,
+                                        .has_discarded = (status & 2) != 0,
+                                        .window_bytes = 1 << 20 };
+        struct peer_out *out = peer_encode(&ack.base, NO_BYTES, FRAME_MAX);
         struct received r = receive(out);
-        struct peer_snapshot_ack back;
-        cr_assert(peer_decode_snapshot_ack(r.message->snapshot_ack, &back));
+        Holdfastpb__SnapshotAck back = *r.message->snapshot_ack;
+        cr_assert(peer_message_is_valid(r.message, NO_BYTES));
         cr_assert_eq(back.snapshot_id, 7);
         cr_assert_eq(back.next_seq, 5);
         cr_assert_eq(back.status, ack.status);
         cr_assert(back.lacks_space == ack.lacks_space && back.has_discarded == ack.has_discarded);
         cr_assert(back.window_bytes == ack.window_bytes);
         r.message->snapshot_ack->status = 0;
-        cr_assert_not(peer_decode_snapshot_ack(r.message->snapshot_ack, &back));
+        cr_assert_not(peer_message_is_valid(r.message, NO_BYTES));
         received_done(&r);
         free(out);
     }
@@ -616,12 +623,16 @@ Test(peer_codec, decoders_survive_corrupt_input)
     decode_corrupted(peer_encode_forward(&forward, FRAME_MAX), &prng);
     struct peer_snapshot_chunk chunk = chunk_sample();
     decode_corrupted(peer_encode_snapshot_chunk(&chunk, FRAME_MAX), &prng);
-    decode_corrupted(peer_encode_snapshot_ack(
-                         &(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY, true, true, 9 }),
-                     &prng);
-    decode_corrupted(peer_encode_forward_query(&(struct peer_forward_query){ 7, 3 }), &prng);
-    decode_corrupted(
-        peer_encode_forward_query_result(&(struct peer_forward_query_result){ 7, 3, 9 }), &prng);
+    Holdfastpb__SnapshotAck snapshot_ack = { PB_OF(snapshot_ack), .snapshot_id = 7,
+                                             .next_seq = 3,       .status = PEER_SNAPSHOT_BUSY,
+                                             .lacks_space = true, .has_discarded = true,
+                                             .window_bytes = 9 };
+    decode_corrupted(peer_encode(&snapshot_ack.base, NO_BYTES, FRAME_MAX), &prng);
+    Holdfastpb__ForwardQuery forward_query = { PB_OF(forward_query), .term = 7, .context = 3 };
+    decode_corrupted(peer_encode(&forward_query.base, NO_BYTES, FRAME_MAX), &prng);
+    Holdfastpb__ForwardQueryResult forward_query_result = { PB_OF(forward_query_result), .term = 7,
+                                                            .context = 3, .last_index = 9 };
+    decode_corrupted(peer_encode(&forward_query_result.base, NO_BYTES, FRAME_MAX), &prng);
     struct peer_join_query join = { "n4", "a", 1, { "http://h4:2380" }, .kind = PEER_JOIN_PROMOTE };
     join.point = (struct promotion_point){ { 3, 9 }, 2, { 11, 12 } };
     join.history = (struct peer_history){ 9, 2 };
@@ -632,16 +643,13 @@ Test(peer_codec, decoders_survive_corrupt_input)
     decode_corrupted(peer_encode_join_response(&(struct peer_join_response){
                          7, 8, "no", true, true, { 9, 2 }, true, true, 1, 5, 1, { "http://a:1" } }),
                      &prng);
-    decode_corrupted(
-        peer_encode_rpc_request(&(struct peer_rpc_request){ 7, slice_of_text("question") }, 4096),
-        &prng);
-    decode_corrupted(
-        peer_encode_rpc_response(
-            &(struct peer_rpc_response){ 7, slice_of_text("error"), 9, slice_of_text("answer") },
-            4096),
-        &prng);
-    decode_corrupted(
-        peer_encode_forward_refused(&(struct peer_forward_refused){ 7, 3, PEER_REFUSED_BUSY }),
-        &prng);
+    Holdfastpb__RpcRequest request = { PB_OF(rpc_request), .id = 7 };
+    Holdfastpb__RpcResponse response = { PB_OF(rpc_response), .id = 7, .error = pb_string("error"),
+                                         .index = 9 };
+    decode_corrupted(peer_encode(&request.base, slice_of_text("question"), 4096), &prng);
+    decode_corrupted(peer_encode(&response.base, slice_of_text("answer"), 4096), &prng);
+    Holdfastpb__ForwardRefused forward_refused = { PB_OF(forward_refused), .request_id = 7,
+                                                   .term = 3, .reason = PEER_REFUSED_BUSY };
+    decode_corrupted(peer_encode(&forward_refused.base, NO_BYTES, FRAME_MAX), &prng);
     block_unref(entries.block);
 }

@@ -113,20 +113,25 @@ Test(peer_link, other_message_types_arrive, .init = pair_up, .fini = rig_done)
     peer_net_send_bootstrap(a->net, b->id, slice_of(bootstrap, sizeof bootstrap));
     struct peer_forward forward = { 5, 3, 6, 0, slice_of_text("root"), slice_of_text("put") };
     cr_assert(peer_net_send_forward(a->net, b->id, &forward));
-    struct peer_forward_refused refused = { 9, 3, PEER_REFUSED_BUSY };
-    peer_net_send_forward_refused(a->net, b->id, &refused);
-    peer_net_send_forward_query(a->net, b->id, &(struct peer_forward_query){ 4, 5 });
-    peer_net_send_forward_query_result(a->net, b->id,
-                                       &(struct peer_forward_query_result){ 6, 7, 8 });
-    struct peer_rpc_request request = { 11, slice_of_text("who?") };
-    cr_assert(peer_net_send_rpc_request(a->net, b->id, &request));
-    struct peer_rpc_response response = { 12, slice_of_text("no: "), 13, slice_of_text("nobody") };
-    cr_assert(peer_net_send_rpc_response(a->net, b->id, &response));
-    cr_assert(peer_net_send_lease_rpc(a->net, b->id, &(struct peer_lease_rpc){ 1, -2, true, 3 }));
-    struct peer_lease_response lease = {
-        .context = 3, .found = true, .ttl_s = 60, .remaining_s = 9
-    };
-    peer_net_send_lease_response(a->net, b->id, &lease);
+    Holdfastpb__ForwardRefused refused = { PB_OF(forward_refused), .request_id = 9, .term = 3,
+                                           .reason = PEER_REFUSED_BUSY };
+    peer_net_send(a->net, b->id, &refused.base, NO_BYTES);
+    Holdfastpb__ForwardQuery forward_query = { PB_OF(forward_query), .term = 4, .context = 5 };
+    peer_net_send(a->net, b->id, &forward_query.base, NO_BYTES);
+    Holdfastpb__ForwardQueryResult forward_query_result = { PB_OF(forward_query_result), .term = 6,
+                                                            .context = 7, .last_index = 8 };
+    peer_net_send(a->net, b->id, &forward_query_result.base, NO_BYTES);
+    Holdfastpb__RpcRequest request = { PB_OF(rpc_request), .id = 11 };
+    cr_assert(peer_net_send(a->net, b->id, &request.base, slice_of_text("who?")));
+    Holdfastpb__RpcResponse response = { PB_OF(rpc_response), .id = 12, .error = pb_string("no: "),
+                                         .index = 13 };
+    cr_assert(peer_net_send(a->net, b->id, &response.base, slice_of_text("nobody")));
+    Holdfastpb__LeaseRpc lease_rpc = { PB_OF(lease_rpc), .context = 1, .id = -2, .renews = true,
+                                       .term = 3 };
+    cr_assert(peer_net_send(a->net, b->id, &lease_rpc.base, NO_BYTES));
+    Holdfastpb__LeaseResponse lease = { PB_OF(lease_response), .context = 3, .found = true,
+                                        .ttl_s = 60, .remaining_s = 9 };
+    peer_net_send(a->net, b->id, &lease.base, NO_BYTES);
     peer_rig_run(&rig, all_types_arrived);
     cr_assert(b->rpc_id == 11 && b->rpc_index == 13);
     cr_assert_str_eq(b->rpc_request, "who?");
@@ -626,8 +631,11 @@ Test(peer_link, chunks_have_the_lowest_priority, .init = pair_up, .fini = rig_do
     peer_rig_run(&rig, b_has_chunks);
     cr_assert_eq(b->chunk_bytes, 100 * sizeof rows);
     cr_assert_eq(b->chunk.seq, 99);
-    struct peer_snapshot_ack ack = { 5, 100, PEER_SNAPSHOT_OK, false, false, 0 };
-    peer_net_send_snapshot_ack(b->net, a->id, &ack);
+    Holdfastpb__SnapshotAck ack = { PB_OF(snapshot_ack),  .snapshot_id = 5,
+                                    .next_seq = 100,      .status = PEER_SNAPSHOT_OK,
+                                    .lacks_space = false, .has_discarded = false,
+                                    .window_bytes = 0 };
+    peer_net_send(b->net, a->id, &ack.base, NO_BYTES);
     peer_rig_run(&rig, a_has_an_ack);
     cr_assert_eq(a->ack.next_seq, 100);
 }
