@@ -308,7 +308,7 @@ class World:
     def timeline_number(self, repository=None):
         """Returns the number of the highest timeline record."""
         records = os.path.join(repository or self.repository, f"{self.cluster_id:016x}", "timelines")
-        return max(map(int, os.listdir(records)))
+        return int(min(os.listdir(records)).split("-")[1])
 
     def quiesce(self):
         self.is_quiet.set()

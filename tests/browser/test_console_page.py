@@ -10,6 +10,7 @@ import urllib.request
 import pytest
 from selenium.webdriver.common.keys import Keys
 
+from harness import layout
 from harness.backup import Backup, add_base_backup, wait_archived
 from harness.certs import Authority
 from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
@@ -364,7 +365,7 @@ def test_the_witness_and_spares_are_shown(page):
 def test_standbys_are_shown(tmp_path, page):
     with Cluster(1, [*FAST, f"--backup-repository=file://{tmp_path}"]) as cluster:
         node = cluster.start().nodes[0]
-        wait_until(lambda: list(tmp_path.glob("*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(tmp_path), "no base backup")
         with standbys_of(node.peer_url, f"file://{tmp_path}") as group:
             wait_replicating(group.start())
             put(node, b"key", b"value")
@@ -510,7 +511,7 @@ def test_a_planted_restore_point_does_not_freeze_the_console(tmp_path, page):
     with Cluster(1, [*FAST, f"--backup-repository={backup.url}", f"--backup-keys={backup.members}"]) as cluster:
         node = cluster.start().nodes[0]
         wait_archived(cluster)
-        plant_restore_point(backup.segments()[0].parent.parent, "planted", 2 ** 63)
+        plant_restore_point(layout.timeline_of(backup.segments()[0]), "planted", 2 ** 63)
         page.open(console(node, "backups"))
         contains(page, "#points", "planted (unsigned)\tinvalid time")
         node.kill()

@@ -24,6 +24,7 @@ import types
 
 from etcd3 import etcdrpc as pb
 
+from harness import layout
 from harness.backup import Backup, wait_archived
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, run, wait_until
 from harness.faults import flush
@@ -108,7 +109,7 @@ def save_directory(path, is_encrypted):
                 assert backup.init()[0] == 0
                 node.flags += ["--backup-keys", backup.members]
             cluster = types.SimpleNamespace(nodes=[node.start().wait_ready()])
-            wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")))
+            wait_until(lambda: layout.manifests(backup.root))
             fill_journal(node)
             wait_archived(cluster)
         finally:

@@ -7,6 +7,7 @@ import shutil
 import pytest
 from etcd3 import etcdrpc as pb
 
+from harness import layout
 from harness.backup import wait_archived
 from harness.cluster import Cluster, Node, free_ports, wait_until
 from harness.disks import lacks_space, on_small_disks
@@ -28,7 +29,7 @@ def overwrite(node, mib, compacts=True):
 
 
 def wait_base(repository):
-    wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")), "no base backup")
+    wait_until(lambda: layout.manifests(repository), "no base backup")
 
 
 def test_blocked_puts_raise_no_alarm(repository):
@@ -57,7 +58,7 @@ def test_a_fork_from_an_old_base_backup_does_not_fill_its_disk(repository, compa
         overwrite(cluster.nodes[0], 160, compacts)
         wait_archived(cluster)
         cluster.nodes[0].kill()
-        for base in sorted(pathlib.Path(repository[7:]).glob("*/*/base/*"))[1:]:
+        for base in layout.bases(repository)[1:]:
             shutil.rmtree(base)
         fork = Node("fork", disk, *free_ports(2), ["--stop-at", "latest", "--standby-of", repository])
         try:

@@ -8,6 +8,7 @@ import signal
 
 import pytest
 
+from harness import layout
 from harness.backup import BUMP, RECIPIENT, records, restore_member, wait_archived
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, revision_of, wait_until
 from harness.membership import EXIT_USAGE, get, listed_urls, members, put
@@ -24,7 +25,7 @@ def flags_for(backup):
 def archive(cluster, backup, value):
     put(cluster, "key", value)
     wait_archived(cluster)
-    wait_until(lambda: list(backup.root.glob(f"*/{records(backup.root)[-1].name}-*/base/*/manifest")),
+    wait_until(lambda: layout.manifests(backup.root, f"{layout.number_of(records(backup.root)[-1]):08}-*"),
                "no base backup")
 
 
@@ -198,8 +199,7 @@ def test_a_secondary_repository_is_not_restored(backup, tmp_path):
     (tmp_path / "first").mkdir()
     with Cluster(1, ["--backup-repository", f"file://{tmp_path}/first", *flags_for(backup)]) as cluster:
         node, = cluster.start().nodes
-        wait_until(lambda: list(backup.root.glob("*/*/heartbeats/0*")) and
-                   list(backup.root.glob("*/*/base/*/manifest")), "nothing was archived")
+        wait_until(lambda: layout.heartbeats(backup.root) and layout.manifests(backup.root), "nothing was archived")
         wipe(node)
         node.flags = [*node.flags[:4], *flags_for(backup)]
         holds_back(node.start(), "was not the cluster's first")
@@ -211,7 +211,7 @@ def test_the_repository_that_goes_furthest_is_restored(backup, tmp_path):
     with Cluster(1, [*flags_for(backup), "--backup-repository", f"file://{second}"]) as cluster:
         node, = cluster.start().nodes
         archive(cluster, backup, "early")
-        wait_until(lambda: list(second.glob("*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(second), "no base backup")
         backup.root.rename(away)
         put(cluster, "key", "late")
         wait_until(lambda: b"4 bytes" in holdfastctl("", "history", "key", "--repository", f"file://{second}",

@@ -9,6 +9,7 @@ import tarfile
 
 import pytest
 
+from harness import layout
 from harness.backup import Backup, add_base_backup, copy_archive, fill, wait_archived
 from harness.cluster import HOLDFASTCTL, STOPPED, Cluster, Node, free_ports, holdfastctl, run, status, wait_until
 from harness.faults import Rpc
@@ -56,7 +57,7 @@ def test_a_member_refuses_the_recovery_key(backup):
 
 def test_verify_detects_tampering(saved, backup, tmp_path):
     assert "Recoverable to any point in time from " in backup.ctl("backup", "verify")
-    assert len(list(backup.root.glob("*/*/verifications/*"))) == 1
+    assert len(layout.numbered(backup.root, "verifications")) == 1
     foreign = tmp_path / "foreign"
     foreign.mkdir()
     other = Backup(foreign)
@@ -79,7 +80,7 @@ def test_the_sample_of_a_new_backup_tests_the_key(saved, backup, tmp_path):
     for text in (signer, signer + other, backup.members.read_text() + other):
         wrong.write_text(text)
         assert "Error: problems found" in backup.ctl("backup", "verify", "--days=7", keys=wrong, check=False)
-    assert len(list(backup.root.glob("*/*/verifications/*"))) == 1
+    assert len(layout.numbered(backup.root, "verifications")) == 1
 
 
 def test_members_verify_without_decrypting(saved, backup):
@@ -88,12 +89,12 @@ def test_members_verify_without_decrypting(saved, backup):
     output = verify(check=True)
     assert "cannot decrypt the contents" in output and "Recoverable" not in output
     assert "or omit --replay" in verify("--replay")
-    for path in (backup.segments()[-1], next(backup.root.glob("*/*/base/*/rows-*"))):
+    for path in (backup.segments()[-1], layout.row_files(backup.root)[0]):
         content = path.read_bytes()
         path.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
         assert f"{path.name}: the file is damaged" in verify("--days=7")
         path.write_bytes(content)
-    assert len(list(backup.root.glob("*/*/verifications/*"))) == 1
+    assert len(layout.numbered(backup.root, "verifications")) == 1
 
 
 def test_diff_accepts_restore_points(saved, backup):
@@ -128,7 +129,7 @@ def test_check_detects_missing_files(saved, backup):
     assert "Nothing is missing from " in backup.ctl("backup", "check")
     assert "must be between 1 and 365" in backup.ctl("backup", "verify", "--days", "0", check=False)
     assert "Latest restore point: " in backup.ctl("backup", "status")
-    next(backup.root.glob("*/*/base/*/rows-*")).unlink()
+    layout.row_files(backup.root)[0].unlink()
     assert "Nothing can be restored" in backup.ctl("backup", "status", check=False)
     assert "-000000: the file is missing" in backup.ctl("backup", "check", check=False)
 
@@ -136,8 +137,7 @@ def test_check_detects_missing_files(saved, backup):
 def test_members_report_the_age_of_the_last_verification(saved, backup):
     node = saved.nodes[0]
     assert metric(node, "holdfast_archive_verification_age_seconds") > 0  # counted from the start of the timeline
-    (verifications := next(backup.root.glob("*/*/base")).parent / "verifications").mkdir()
-    (verifications / f"{1000:020}").touch()  # in 1970
+    layout.new_path(layout.timeline_of(backup.segments()[0]) / "verifications", 1000).touch()  # in 1970
     node.stop()
     node.start().wait_ready()
     wait_until(lambda: metric(node, "holdfast_archive_verification_age_seconds") > 50 * 365 * 86400)
@@ -177,9 +177,8 @@ def test_segments_are_used_in_place_of_a_damaged_bundle(saved, backup):
     """As if the machine that bundled the segments had crashed, and the bundle was then damaged."""
     holdfastctl(saved.endpoints, "put", "later", "value")
     wait_archived(saved)
-    segments = backup.segments()
-    (bundles := segments[0].parent.parent / "bundles").mkdir()
-    (bundles / f"{segments[0].stem}-{int(segments[-1].stem) - 1:020}.tar").write_bytes(b"damaged")
+    *bundled, last = backup.segments()
+    layout.write_bundle(bundled, last).write_bytes(b"damaged")
     assert "Passed    revision 3" in backup.ctl("backup", "drill")
     assert "problems found in the backup: 1" in backup.ctl("backup", "verify", check=False)
 
@@ -189,15 +188,11 @@ def test_the_log_before_a_damaged_segment_is_restorable(saved, backup):
     for value in ("1", "2", "3"):
         holdfastctl(saved.endpoints, "put", "later", value)
         wait_archived(saved)
-    *merged, last = backup.segments()
-    (bundles := last.parent.parent / "bundles").mkdir()
-    bundle = bundles / f"{merged[0].stem}-{int(last.stem) - 1:020}.tar"
-    with tarfile.open(bundle, "w", format=tarfile.USTAR_FORMAT) as tar:
-        for segment in merged:
-            tar.add(segment, segment.name)
+    *bundled, last = backup.segments()
+    bundle = layout.write_bundle(bundled, last)
     with tarfile.open(bundle) as tar:
         damaged = tar.getmembers()[-1].offset_data + 300
-    for segment in merged:
+    for segment in bundled:
         segment.unlink()
     assert "Passed    revision 5" in backup.ctl("backup", "drill")
     backup.ctl("backup", "verify", keys=backup.members)
@@ -233,14 +228,15 @@ def test_restore_points_and_pruning(saved, backup):
     output = backup.ctl("backup", "prune", "--window", "1s", "--days", "0", "--weeks", "0", "--months",
                         "0", "--force")
     assert "Removed    0 files, 0 B; 0 base backups, 1 kept" in output  # the newest is always kept
-    note, = backup.root.glob("*/*/window/*")
+    note, = layout.numbered(backup.root, "window")
     assert note.read_text() == "1000\n"
-    assert lasting_files(backup) == sorted([*before, note.parent, note])
+    assert lasting_files(backup) == sorted([*before, *note.parents[:3], note])
 
 
 def test_a_later_base_backup_is_verified_against_the_log(saved, backup):
     add_base_backup(saved, backup.url)
-    assert all(b"a secret" not in path.read_bytes() for path in backup.root.glob("*/*/base/*/*"))
+    files = layout.manifests(backup.root) + layout.row_files(backup.root)
+    assert len(files) >= 4 and all(b"a secret" not in path.read_bytes() for path in files)
     assert "Replayed  2 base backups; 1 matched the replay of the previous one" in backup.ctl(
         "backup", "verify", "--replay")
     assert "a server responded after" in backup.ctl("backup", "drill")

@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from harness import layout
 from harness.backup import wait_archived
 from harness.cluster import Cluster, holdfastctl, status, wait_until
 from harness.metrics import metric
@@ -48,7 +49,7 @@ def test_writes_continue_and_the_base_backup_is_retried(blocked, backup):
         holdfastctl(node.endpoint, "compact", put(node, "hot"))
     assert metric(node, ABANDONED) > 0
     blocker.unlink()
-    wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
+    wait_until(lambda: layout.manifests(backup.root), "no base backup")
 
 
 def test_a_physical_compaction_completes(blocked):

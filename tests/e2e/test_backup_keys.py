@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from harness import layout
 from harness.backup import RECIPIENT, Backup, issue_recovery_key, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, run, wait_until
 from harness.standby import ALLOW, has_value, state
@@ -82,7 +83,7 @@ class Deployment:
 def deployment(backup, keys):
     with Cluster(1, flags=["--backup-repository", backup.url]) as cluster:
         deployment = Deployment(cluster, backup, keys)
-        wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(backup.root), "no base backup")
         yield deployment
         for node in deployment.standbys:
             node.kill()
@@ -145,7 +146,7 @@ def test_a_signing_key_is_replaced_only_with_the_repository(deployment, backup, 
     member.flags[member.flags.index(backup.url)] = moved.url
     member.flags[-1] = str(deployment.copy_for(member))
     deployment.deploy(member)
-    wait_until(lambda: list(moved.root.glob("*/*/base/*/manifest")), "no base backup")
+    wait_until(lambda: layout.manifests(moved.root), "no base backup")
     deployment.put("second", deployment.add_standby("standby"))
     moved.ctl("backup", "verify")
 

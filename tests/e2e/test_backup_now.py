@@ -3,13 +3,14 @@
 import re
 import subprocess
 
+from harness import layout
 from harness.backup import wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, leader_of, run, status, wait_until
 from harness.faults import FAST
 
 
 def newest_base(backup):
-    return max(backup.root.glob("*/*/base/*/manifest")).parent
+    return layout.manifests(backup.root)[-1].parent
 
 
 def error_of(cluster, *flags):
@@ -25,7 +26,7 @@ def test_every_member_of_an_idle_cluster_gets_a_new_base_backup(backup):
         for endpoint in cluster.endpoints.split(",") + sockets:
             index = status(leader_of(cluster))["raftIndex"]
             holdfastctl(endpoint, "backup", "now")
-            assert int(newest_base(backup).name) > index
+            assert layout.number_of(newest_base(backup)) > index
         run([HOLDFASTCTL, "backup", "verify", "--replay", "--repository", backup.url])
 
 
@@ -45,7 +46,7 @@ def test_it_outlasts_an_outage_and_a_leader(backup):
             wait_until(lambda: status(leader)["raftIndex"] > index)
             leader.kill()
             away.rename(backup.root)
-        assert command.returncode == 0 and int(newest_base(backup).name) > index
+        assert command.returncode == 0 and layout.number_of(newest_base(backup)) > index
 
 
 def test_a_new_recipient_can_decrypt_the_base_backup(saved, backup, tmp_path):

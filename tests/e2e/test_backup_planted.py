@@ -1,16 +1,11 @@
 """An attacker who can write to the repository, but has no keys, squats on file names or plants bundles."""
 
-import io
 import re
-import tarfile
 from datetime import datetime, timedelta
 
+from harness import layout
 from harness.backup import obstruct_log, wait_archived
 from harness.cluster import holdfastctl, status, wait_until
-
-
-def first_index(segment):
-    return int(segment.name[:20])
 
 
 def raft_index(cluster):
@@ -29,16 +24,12 @@ def stop_with_segments(cluster, backup):
 
 def test_a_damaged_bundle_does_not_silently_truncate_a_restore(saved, backup, tmp_path):
     *bundled, last = stop_with_segments(saved, backup)
-    directory = last.parent.parent / "bundles"
-    directory.mkdir()
-    name = f"{first_index(bundled[0]):020}-{first_index(last) - 1:020}.tar"
-    with tarfile.open(directory / name, "w", format=tarfile.USTAR_FORMAT) as bundle:
-        for segment in bundled:
-            content = bytearray(segment.read_bytes())
-            content[-1] ^= segment == bundled[0]
-            entry = tarfile.TarInfo(segment.name)
-            entry.size = len(content)
-            bundle.addfile(entry, io.BytesIO(content))
+
+    def damage_first(segment):
+        content = bytearray(segment.read_bytes())
+        content[-1] ^= segment == bundled[0]
+        return content
+    layout.write_bundle(bundled, last, damage_first)
     for segment in *bundled[1:], last:
         segment.unlink()
     output = backup.ctl("restore", "--data-dir", tmp_path / "restored", check=False)
@@ -49,11 +40,11 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     for words in ["put", "k", "old"], ["del", "k"], ["put", "k", "current"]:
         holdfastctl(saved.endpoints, *words)
     wait_archived(saved)
-    old = backup.segments()[-1].parent.parent
+    old = layout.timeline_of(backup.segments()[-1])
     obstruct_log(old, saved.nodes[0])
     holdfastctl(saved.endpoints, "del", "k")
     revision = status(saved.nodes[0])["header"]["revision"]
-    wait_until(lambda: len(list(backup.root.glob("*/*/base/*/manifest"))) == 2, "no new timeline")
+    wait_until(lambda: len(layout.manifests(backup.root)) == 2, "no new timeline")
     gap = f"cannot read revisions {revision} to {revision}"
     into = ["--prefix", "k", "--into", saved.endpoints]
     undelete = ["restore", "--kubernetes-namespace", "shop", "--into", saved.endpoints]
@@ -69,7 +60,7 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     assert f"cannot restore a point between revision {revision - 1} " in output
     assert "Restored  1 of 1" in backup.ctl("restore", "--revision", str(revision - 1), *into)
 
-    manifest, = (m for m in backup.root.glob("*/*/base/*/manifest") if old not in m.parents)
+    manifest, = (m for m in layout.manifests(backup.root) if old not in m.parents)
     manifest.unlink()
     for words in (["backup", "mark", "m", "--revision", "2"], ["history", "k"], ["diff", "2", "latest"],
                   undelete):
@@ -77,14 +68,14 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
 
 
 def test_a_base_backup_is_retried_if_its_manifest_is_taken(saved, backup):
-    manifest, = backup.root.glob("*/*/base/*/manifest")
-    bases = manifest.parent.parent
+    manifest, = layout.manifests(backup.root)
+    bases = layout.timeline_of(manifest.parent) / "base"
     end = raft_index(saved) + 6
     saved.nodes[0].kill()
     manifest.unlink()
-    for index in range(int(manifest.parent.name) + 1, end):
-        (bases / f"{index:020}").mkdir()
-        (bases / f"{index:020}" / "manifest").touch()
+    for index in range(layout.number_of(manifest.parent) + 1, end):
+        (base := layout.new_path(bases, index)).mkdir()
+        (base / "manifest").touch()
     node = saved.nodes[0].start()
-    wait_until(lambda: any(m.stat().st_size for m in bases.glob("*/manifest")), "no base backup")
+    wait_until(lambda: any(m.stat().st_size for m in layout.manifests(backup.root)), "no base backup")
     assert "manifest: it already exists with different content" in node.log

@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 
+from harness import layout
 from harness.backup import Backup, restore_member, supersede, wait_archived
 from harness.cluster import Cluster, ctl, free_ports, holdfastctl, wait_until
 from harness.standby import has_value, standbys_of
@@ -29,7 +30,7 @@ def test_a_refused_bootstrap_can_be_followed_by_a_restore(tmp_path):
         assert "lacks the marker" in node.log
         holdfastctl(node.endpoint, "put", "key", "real")
         wait_archived(cluster)
-        wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(backup.root), "no base backup")
         wipe(node)
         refuse(node)
         node.flags = [*node.flags, "--force-new-cluster"]  # as if left in the service file
@@ -45,7 +46,7 @@ def test_a_history_under_an_inherited_cluster_id_is_found(tmp_path):
     flags = ["--backup-repository", backup.url]
     with Cluster(1, flags) as old, Cluster(1, flags, token="new") as new, Cluster(1, flags) as unrelated:
         wait_archived(old.start())
-        wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(backup.root), "no base backup")
         old.nodes[0].kill()
         node, = new.nodes
         flags = node.flags
@@ -63,7 +64,7 @@ def test_a_refused_member_can_become_a_standby_or_join(repository):
         first, standby, joiner = cluster.start().nodes
         holdfastctl(first.endpoint, "put", "key", "real")
         wait_archived(cluster)  # the second wipe may cost the quorum, and with it the archiver
-        wait_until(lambda: glob.glob(f"{repository[7:]}/*/*/base/*/manifest"), "no base backup")
+        wait_until(lambda: layout.manifests(repository), "no base backup")
         wipe(joiner)
         refuse(joiner)
         holdfastctl(first.endpoint, "member", "replace", joiner.name, joiner.peer_url)
@@ -102,7 +103,7 @@ def test_a_restore_names_the_history_that_was_given_up(repository, tmp_path):
         wipe(node)
         node.flags.append(refuse(node))
         node.start().wait_for("base backup complete").kill()
-    os.remove(*glob.glob(f"{repository[7:]}/*/00000002-*/base/*/manifest"))
+    os.remove(*layout.manifests(repository, "00000002-*"))
     restore = ["restore", "--repository", repository, "--data-dir", tmp_path / "restored"]
     assert "use --timeline 1" in ctl(*restore, check=False)
     ctl(*restore, "--timeline", "1")

@@ -11,6 +11,7 @@ import sys
 
 import pytest
 
+from harness import layout
 from harness.backup import BUMP, RECIPIENT, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, free_ports, holdfastctl, run, status, wait_until
 from harness.faults import FAST
@@ -156,7 +157,7 @@ def test_reports_of_a_backup(saved, backup):
     found = report("backup", "status", *source)
     assert found["recoverable_from"] <= found["latest_restore_point"] and found["recovery_ms"] > 0
     assert [point["name"] for point in found["restore_points"]] == ["kept"]
-    for rows in backup.root.glob("*/*/base/*/rows-*"):
+    for rows in layout.row_files(backup.root):
         rows.unlink()
     for command in ("status", "check"):
         damaged = report("backup", command, *source, code=1)

@@ -9,6 +9,7 @@ import urllib.request
 
 import pytest
 
+from harness import layout
 from harness.backup import Backup
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, status, wait_until
 from harness.faultfs import FaultFs
@@ -266,7 +267,7 @@ def test_blank_members_find_their_cluster_after_the_list_was_brought_up_to_date(
     with Cluster(1, flags=[*flags, "--if-empty=join"]) as cluster:
         first, = cluster.start().nodes
         put(cluster, "key", "kept")
-        wait_until(lambda: evidence != "archive" or list(tmp_path.glob("*/*/heartbeats/*")))
+        wait_until(lambda: evidence != "archive" or layout.heartbeats(tmp_path))
         for _ in range(3):
             add_node(cluster, flags_like(first)).start().wait_ready()
             wait_healthy(cluster)
@@ -275,7 +276,7 @@ def test_blank_members_find_their_cluster_after_the_list_was_brought_up_to_date(
         wait_until(lambda: holdfastctl(cluster.endpoints, "member", "remove", first.name, check=False) and
                    first.name not in members(cluster))
         beats = set()
-        wait_until(lambda: evidence != "archive" or beats.update(tmp_path.glob("*/*/heartbeats/0*")) or len(beats) > 3)
+        wait_until(lambda: evidence != "archive" or beats.update(layout.heartbeats(tmp_path)) or len(beats) > 3)
         wait_until(lambda: evidence != "witness" or len(list(tmp_path.glob("witness/clusters/*"))) > 1)
         for node in cluster.nodes:
             node.flags = [*first.flags, "--initial-cluster", ",".join(f"{n.name}={n.peer_url}" for n in cluster.nodes)]

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+from harness import layout
 from harness.backup import add_base_backup, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, keys_of, revision_of
 
@@ -226,13 +227,13 @@ def test_a_gap_that_may_hide_a_later_deletion_needs_an_explicit_target(registry,
     earlier = registry.delete_namespace()
     registry.put("namespaces/shop", uid="another")
     wait_archived(registry.cluster)
-    kept = set(root.glob("*/*/log/*.seg"))
+    kept = set(layout.segments(root))
     intact = registry.delete_namespace(uid="another")
     wait_archived(registry.cluster)
-    lost = set(root.glob("*/*/log/*.seg")) - kept
+    lost = set(layout.segments(root)) - kept
     holdfastctl(registry.cluster.endpoints, "put", "key", "value")
     add_base_backup(registry.cluster, registry.repository)
-    for segment in lost if log_resumes else set(root.glob("*/*/log/*.seg")) - kept:
+    for segment in lost if log_resumes else set(layout.segments(root)) - kept:
         segment.unlink()
     refusal = registry.refusal()
     assert f"right deletion, pass --revision {earlier}\n" in refusal and f"restored: --revision {intact}" in refusal

@@ -7,6 +7,7 @@ import shutil
 
 import pytest
 
+from harness import layout
 from harness.backup import restore_member, wait_archived
 from harness.cluster import (HOLDFASTCTL, Cluster, Node, control, free_ports, holdfastctl, leader_of, run, status,
                              wait_until)
@@ -105,7 +106,7 @@ def test_a_restore_that_has_formed_does_not_form_again(tmp_path, source):
         holdfastctl(first.endpoint, "snapshot", "save", tmp_path / "saved")
         if source != "--witness":
             wait_archived(cluster)
-            wait_until(lambda: list(root.glob("*/*/base/*/manifest")))
+            wait_until(lambda: layout.manifests(root))
         wipe(*cluster.nodes)
         for node in cluster.nodes:
             if source == "--witness":

@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from harness import layout
 from harness.backup import records, restore_member, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, Node, ctl, free_ports, holdfastctl, run, wait_until
 from harness.rpc import Client
@@ -31,7 +32,7 @@ def put_many(cluster, key, count=WRITES):
 
 
 def wait_restorable(cluster, *roots):
-    wait_until(lambda: all(list(root.glob("*/*/base/*/manifest")) for root in roots), "no base backup")
+    wait_until(lambda: all(layout.manifests(root) for root in roots), "no base backup")
     wait_archived(cluster)
 
 

@@ -1,6 +1,5 @@
 """What save_data.py has saved can still be read, with all its contents."""
 
-import glob
 import os
 import pathlib
 import shutil
@@ -11,6 +10,7 @@ import types
 import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
 
+from harness import layout
 from harness.backup import restore_member, wait_archived
 from harness.cluster import Cluster, Node, free_ports, holdfastctl, status
 from harness.rpc import Client
@@ -69,7 +69,7 @@ def test_an_archive_of_an_earlier_version_is_continued_and_restored(old):
     assert b"Restored  100 of 100" in holdfastctl(old.start().wait_ready().endpoint, "undo", "1", "--yes").stdout
     wait_archived(types.SimpleNamespace(nodes=[old]))
     old.stop()
-    for base in sorted(glob.glob(f"{old.directory}/repository/*/*/base/*"))[1:]:
+    for base in layout.bases(url)[1:]:
         shutil.rmtree(base)  # which this version has added, since the saved one is old
     with Cluster(1) as cluster:
         restore_member(cluster.nodes[0], url, *[f"--keys={old.directory}/recovery.key"] * is_encrypted)

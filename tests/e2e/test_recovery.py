@@ -8,6 +8,7 @@ import shutil
 
 import pytest
 
+from harness import layout
 from harness.backup import BUMP, copy_archive, fill, restore_member, supersede, wait_archived
 from harness.cluster import (HOLDFASTCTL, Cluster, Node, ctl, free_ports, holdfastctl, keys_of, revision_of,
                              run, wait_until)
@@ -52,7 +53,7 @@ def test_a_cluster_that_lost_all_members_is_restored(archived, repository):
         assert f"The cluster starts at revision {9 + bump}\n" in output
 
     # A damaged file loses only its own entries.
-    first = min(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))
+    first = layout.segments(repository)[0]
     first.write_bytes(first.read_bytes()[:-1])
     out = run([HOLDFASTCTL, "history", "key008", "--repository", repository], check=False)
     assert first.name in out.stderr.decode() and b" put " in out.stdout and out.returncode == 1
@@ -179,8 +180,8 @@ def test_a_new_timeline_without_a_base_backup(archived, repository):
     for node in archived.nodes:
         restore_member(supersede(node, root), repository)
     archived.start()
-    wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 2, "no base backup")
-    max(root.glob("*/*/base/*/manifest"), key=lambda path: path.parts[-4]).unlink()
+    wait_until(lambda: len(layout.manifests(root)) == 2, "no base backup")
+    layout.manifests(root)[-1].unlink()
     target = ["--data-dir", str(root / "new")]
     refused = ctl("restore", "--repository", repository, *target, check=False)
     assert "the cluster started a new timeline" in refused
@@ -215,7 +216,7 @@ def test_a_drill_passes_and_detects_damage(archived, repository, monkeypatch):
     holdfastctl(archived.endpoints, "put", "key", "value")
     wait_archived(archived)
     assert "Passed    revision 2 of " in ctl("backup", "drill", "--repository", repository)
-    manifest = next(tmp for tmp in pathlib.Path(repository[7:]).glob("*/*/base/*/rows-*"))
+    manifest = layout.row_files(repository)[0]
     manifest.write_bytes(manifest.read_bytes()[:-1])
     output = ctl("backup", "drill", "--repository", repository, check=False)
     assert manifest.name in output and "damaged" in output

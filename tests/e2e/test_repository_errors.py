@@ -3,6 +3,7 @@
 import json
 import shutil
 
+from harness import layout
 from harness.cluster import Cluster, holdfastctl, leader_of, status, wait_until
 from harness.http1 import fetch, post
 
@@ -53,7 +54,7 @@ def test_probes_do_not_quote_the_repository_during_an_automatic_restore(tmp_path
              "--if-empty=restore"]
     with Cluster(1, flags) as cluster:
         node = cluster.start().nodes[0]
-        wait_until(lambda: list(tmp_path.glob("repository/*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(tmp_path / "repository"), "no base backup")
         node.kill()
         shutil.rmtree(node.data_dir)
         (tmp_path / "broken").touch()

@@ -6,11 +6,11 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import tarfile
 import urllib.request
 
 import pytest
 
+from harness import layout
 from harness.backup import BUMP, add_base_backup, fill, obstruct_log, restore_member, supersede, wait_archived
 from harness.bench import Bench
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, revision_of, run, status, wait_until
@@ -151,9 +151,9 @@ def failed_switch(archived, standby):
 
 def test_a_switch_checks_the_timeline_records_before_it_stops_writes(archived, standby, repository):
     standby.start().wait_ready()
-    (next(pathlib.Path(repository[7:]).glob("*/timelines")) / "00000002").touch()
+    (next(pathlib.Path(repository[7:]).glob("*/timelines")) / layout.record_name(2)).touch()
     output = failed_switch(archived, standby)
-    assert "switchover not started" in output and "timelines/00000002" in output
+    assert "switchover not started" in output and f"timelines/{layout.record_name(2)}" in output
     assert accepts_writes(archived.endpoints)
 
 
@@ -224,12 +224,12 @@ def test_a_base_backup_beyond_the_end_of_the_log_is_not_ignored(archived, standb
     standby.start().wait_ready()
     wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     standby.stop()
-    kept = set(root.glob("*/*/log/*.seg"))
+    kept = set(layout.segments(root))
     holdfastctl(archived.endpoints, "put", "key001", "only in the base backup")
     add_base_backup(archived, repository)
     for node in archived.nodes:
         node.kill()
-    for segment in set(root.glob("*/*/log/*.seg")) - kept:
+    for segment in set(layout.segments(root)) - kept:
         segment.unlink()
     standby.start().wait_for("restarting with a new copy")
     wait_until(lambda: has_value(standby, "key001", "only in the base backup"), "the base backup was not used")
@@ -240,8 +240,7 @@ def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository
         wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
-    log = max(pathlib.Path(repository[7:]).glob("*/*/log"))
-    (log / f"{10**6:020}.seg").touch()
+    layout.new_segment(layout.timeline_of(layout.segments(repository)[-1]), 10**6).touch()
     first = standbys.nodes[0]
     holdfastctl(first.endpoint, "standby", "promote", "--without-archive")
     wait_until(lambda: accepts_writes(first.endpoint), "the new cluster does not accept writes")
@@ -480,7 +479,7 @@ def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(arch
     # While the promoted timeline has no base backup, a restore still stops at the fork.
     change = json.loads(run([HOLDFASTCTL, "standby", "lost", "--repository", repository, "-w",
                              "json"]).stdout)[0]
-    manifest = max(root.glob("*/*/base/*/manifest"))
+    manifest = layout.manifests(root)[-1]
     hidden = manifest.rename(root.with_name("manifest"))
     output = ctl("restore", "--repository", repository, "--revision", str(change["revision"]),
                  "--data-dir", str(root.with_name("restored")), check=False)
@@ -491,7 +490,7 @@ def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(arch
     promoted = max(root.glob("*/*/base")).parent
     obstruct_log(promoted, standby)
     holdfastctl(standby.endpoint, "put", "other", "1")
-    wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 3, "no new timeline")
+    wait_until(lambda: len(layout.manifests(root)) == 3, "no new timeline")
     assert "  key001\n" in ctl("standby", "lost", "--repository", repository)
 
 
@@ -521,20 +520,16 @@ def test_a_restart_before_the_first_base_backup(archived, standby, repository):
 
 
 def test_a_standby_that_was_down_for_days_reads_bundles(archived, standby, repository):
-    """By then, `backup prune` has packed the log into bundles. The standby must read them back to back:
+    """By then, the leader has packed the log into bundles. The standby must read them back to back:
     mistaking the end of each for the end of the log would cost a few seconds per bundle."""
     standby.start().wait_ready()
     standby.stop()
     for i in range(17):
         holdfastctl(archived.endpoints, "put", "key001", stdin=b"%02d" % i + os.urandom(1 << 20))
         wait_archived(archived)
-    segments = sorted(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))[-17:]
-    bundles = segments[0].parent.with_name("bundles")
-    bundles.mkdir()
+    segments = layout.segments(repository)[-17:]
     for segment, following in zip(segments[:-2], segments[1:]):  # the leader looks for the newest segment
-        with tarfile.open(bundles / f"{segment.stem}-{int(following.stem) - 1:020}.tar", "w",
-                          format=tarfile.USTAR_FORMAT) as file:
-            file.add(segment, segment.name)
+        layout.write_bundle([segment], following)
         segment.unlink()
     standby.start().wait_ready()
     wait_until(lambda: stale(standby, "key001", "--print-value-only").startswith(b"16"),
@@ -550,7 +545,7 @@ def test_a_standby_creates_a_new_copy_if_the_log_is_gone(archived, standby, repo
         holdfastctl(archived.endpoints, "put", "key001", value)
         wait_archived(archived)
     add_base_backup(archived, repository)
-    for segment in sorted(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))[:-1]:
+    for segment in layout.segments(repository)[:-1]:
         segment.unlink()
     standby.start()
     wait_until(lambda: has_value(standby, "key001", "newer"), "the write was not replicated")
@@ -573,7 +568,7 @@ def test_a_damaged_base_backup_falls_back_to_the_previous_one(archived, standby,
     """Everything that starts from a base backup falls back to the previous one, and names the damaged
     file."""
     add_base_backup(archived, repository)
-    rows = max(pathlib.Path(repository[7:]).glob("*/*/base/*/rows-*"))
+    rows = layout.row_files(repository)[-1]
     rows.write_bytes(rows.read_bytes()[:-1])
     holdfastctl(archived.endpoints, "del", "key001")
     wait_archived(archived)

@@ -3,6 +3,7 @@
 import pathlib
 import shutil
 
+from harness import layout
 from harness.backup import add_base_backup, wait_archived
 from harness.cluster import Cluster, ctl, holdfastctl, status, wait_until
 from harness.http1 import post
@@ -37,12 +38,12 @@ def test_a_switch_checks_for_lost_changes_that_have_no_revision(archived, standb
     wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     standby.stop()
     root = pathlib.Path(repository[7:])
-    before = set(root.glob("*/*/log/*.seg"))
+    before = set(layout.segments(root))
     holdfastctl(archived.endpoints, "user", "add", "late:secret")
     add_base_backup(archived, repository)
     for node in archived.nodes:
         node.kill()
-    for path in set(root.glob("*/*/log/*.seg")) - before:
+    for path in set(layout.segments(root)) - before:
         path.unlink()
     standby.start().wait_for("listening for clients")
     wait_until(lambda: "ends before its newest base backup" in str(
@@ -69,7 +70,7 @@ def test_a_switch_needs_a_primary_that_writes_to_the_standby_s_repository(tmp_pa
 
 
 def test_standbys_that_lack_the_fence_get_it_from_the_new_leader(archived, repository, tmp_path_factory):
-    wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")), "no base backup")
+    wait_until(lambda: layout.manifests(repository), "no base backup")
     mirror = tmp_path_factory.mktemp("mirror")
     holdfastctl(archived.endpoints, "user", "add", "early:secret")
     wait_archived(archived)
@@ -91,13 +92,13 @@ def test_lost_users_and_leases_are_reported(archived, standby, repository):
     root = pathlib.Path(repository[7:])
     holdfastctl(archived.endpoints, "user", "add", "kept:secret")
     wait_archived(archived)
-    before = set(root.glob("*/*/log/*.seg"))
+    before = set(layout.segments(root))
     holdfastctl(archived.endpoints, "user", "delete", "kept")
     holdfastctl(archived.endpoints, "lease", "grant", "600")
     wait_archived(archived)
     for node in archived.nodes:
         node.kill()
-    late = {path: path.read_bytes() for path in set(root.glob("*/*/log/*.seg")) - before}
+    late = {path: path.read_bytes() for path in set(layout.segments(root)) - before}
     for path in late:
         path.unlink()
     holdfastctl(standby.start().wait_ready().endpoint, "standby", "promote")

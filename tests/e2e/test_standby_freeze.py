@@ -9,6 +9,7 @@ import urllib.request
 
 import pytest
 
+from harness import layout
 from harness.backup import add_base_backup, copy_archive, record_of, wait_archived
 from harness.cluster import HOLDFASTCTL, WAIT_S, Node, control, ctl, free_ports, wait_until
 from harness.metrics import metric
@@ -60,8 +61,8 @@ def show_without_base(site, timeline, shown):
 
 def plant_junk(root):
     """While the junk is there, the end of the archive is unknown, so a promotion stays pending."""
-    last = max(root.glob("*/*/log/*.seg"))
-    junk = last.with_name("9999".zfill(len(last.stem)) + ".seg")
+    last = layout.segments(root)[-1]
+    junk = layout.new_segment(layout.timeline_of(last), 9999)
     junk.write_text("junk")
     return junk
 
@@ -90,8 +91,8 @@ def test_a_provoked_timeline_does_not_stop_replication(site, tmp_path, shows_rec
     shown = freeze(site, tmp_path)
     site.put("hidden")
     last = site.segments()[-1]
-    for index in range(int(last.stem) + 1, applied(member) + 2):
-        last.with_name(str(index).zfill(len(last.stem)) + ".seg").write_text("junk")
+    for index in range(layout.number_of(last) + 1, applied(member) + 2):
+        layout.new_segment(first, index).write_text("junk")
     control(member, "put", "key", "provokes")
     wait_until(lambda: timelines(site) - {first}, "no new timeline")
     if shows_record:

@@ -1,18 +1,18 @@
 """The promoted standby defines the new cluster, whatever the repository has shown the rest of its group."""
 
-import pathlib
 import shutil
 import urllib.request
 
 import pytest
 
+from harness import layout
 from harness.backup import record_of, restore_member, supersede, wait_archived
 from harness.cluster import Cluster, holdfastctl, wait_until
 from harness.standby import has_value, mirror_of, standbys_of, state
 
 
 def timelines(repository):
-    return {path.parents[2] for path in pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")}
+    return layout.restorable_timelines(repository)
 
 
 def show(nodes, url):

@@ -1,5 +1,6 @@
 """A standby that knows the members of its cluster reads the log from them, ahead of the archive."""
 
+from harness import layout
 from harness.certs import Authority
 from harness.cluster import Cluster, ctl, holdfastctl, leader_of, wait_until
 from harness.faults import Writers
@@ -10,7 +11,7 @@ from harness.tls import TlsMember
 
 def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_path):
     """The repository becomes unreachable, then a member, then the whole region."""
-    wait_until(lambda: list(tmp_path.glob("*/*/log/*")), "no log segment for the standbys to continue")
+    wait_until(lambda: layout.segments(tmp_path), "no log segment for the standbys to continue")
     with standbys_of(archived.nodes[0].peer_url, repository, size=3) as group:
         wait_replicating(group.start())
         assert metric(group.nodes[0], "holdfast_standby_follows_member") == 1

@@ -5,6 +5,7 @@ import json
 import pathlib
 import shutil
 
+from harness import layout
 from harness.backup import fill, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, control, holdfastctl, leader_of, run, record_of_directory, wait_until
 from harness.metrics import skip_if_sanitized
@@ -127,7 +128,7 @@ def test_writes_are_listed_although_the_older_archive_is_gone(repository):
 
 def test_writes_that_only_a_forced_successor_archived_are_listed(repository):
     def has_timelines(count):
-        return len(list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest"))) >= count
+        return len(layout.manifests(repository)) >= count
     with Cluster(1, flags=["--backup-repository", repository]) as cluster:
         [node] = cluster.start().nodes
         flags = list(node.flags)
@@ -171,8 +172,8 @@ def test_the_tail_of_a_deposed_leader_is_not_reported_and_hides_nothing(archived
     assert status == 0 and set(changes) == keys("acknowledged", 8)
 
     # A tail is valid only under its own name, and a planted one is not read beyond its header.
-    tail = next(pathlib.Path(repository[7:]).glob("*/*/tail/*"))
-    planted = pathlib.Path(shutil.copy(tail, tail.with_name(f"{1:020}")))
+    tail = layout.numbered(repository, "tail")[0]
+    planted = pathlib.Path(shutil.copy(tail, layout.new_path(layout.timeline_of(tail) / "tail", 1)))
     status, _, messages = lost(repository)
     assert status == 1 and "the content does not match the file name" in messages
     with open(planted, "wb") as file:

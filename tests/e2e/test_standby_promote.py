@@ -4,11 +4,11 @@ import concurrent.futures
 import contextlib
 import os
 import json
-import pathlib
 
 import grpc
 import pytest
 
+from harness import layout
 from harness.backup import BUMP, wait_archived
 from harness.cluster import WAIT_S, Cluster, holdfastctl, revision_of, wait_until
 from harness.metrics import metric
@@ -61,7 +61,7 @@ def test_a_silent_repository_is_reported(repository):
     """The standby cannot tell a cluster that is down from one that has moved to another repository."""
     with Cluster(1, flags=["--backup-repository", repository, "--backup-heartbeat-timeout=1s"]) as old:
         wait_archived(old.start())
-        wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/heartbeats/[0-9]*")), "no heartbeat")
+        wait_until(lambda: layout.heartbeats(repository), "no heartbeat")
         standby = standby_of(old, repository, "standby")
         cut = gate(standby, repository, "*/heartbeats*")
         try:

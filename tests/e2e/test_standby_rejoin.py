@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from harness import layout
 from harness.backup import wait_archived
 from harness.cluster import holdfastctl, status, wait_until
 from harness.standby import has_value, mirror_of, standbys_of, state
@@ -14,7 +15,7 @@ BLANK = "cannot replace a member with a blank disk yet"
 
 
 def bases(repository):
-    return {path.parents[2] for path in pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")}
+    return layout.restorable_timelines(repository)
 
 
 def wipe(node):

@@ -10,6 +10,7 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
+from harness import layout
 from harness.auth import User
 from harness.backup import add_base_backup, copy_archive, next_record, record_of, wait_archived
 from harness.cluster import (HOLDFASTCTL, WAIT_S, Cluster, Node, control, ctl, free_ports, holdfastctl,
@@ -98,7 +99,7 @@ def need_a_new_copy(site):
 
 def test_data_is_kept_until_its_replacement_is_verified(site):
     need_a_new_copy(site)
-    rows = {path: path.read_bytes() for path in site.root.glob("*/*/base/*/*") if path.name != "manifest"}
+    rows = {path: path.read_bytes() for path in layout.row_files(site.root)}
     for path in rows:
         path.unlink()
     site.standby.start().wait_for("cannot create a new copy")
@@ -118,7 +119,7 @@ def test_damaged_data_is_not_replaced_by_another_cluster(site, tmp_path):
     with Cluster(1, token="other", flags=["--backup-repository", site.url,
                                          "--backup-keys", str(tmp_path / "members")]) as other:
         other.start()
-        wait_until(lambda: list(site.root.glob("*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(site.root), "no base backup")
     with open(pathlib.Path(site.standby.member_dir, "snap", "db"), "r+b") as store:
         store.write(b"x" * 16384)
     site.standby.start().wait_for("cannot replace the damaged data")
@@ -281,14 +282,14 @@ def test_a_switch_to_a_closed_standby_stops_no_writes(site):
 
 
 def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, tmp_path):
-    [member], old = site.cluster.nodes, site.segments()[0].parents[1]
+    [member], old = site.cluster.nodes, layout.timeline_of(site.segments()[0])
     site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
     site.standby.start().wait_ready()
     member.kill()
     control(site.standby, "standby", "promote")
     site.standby.wait_for("base backup complete")
     [successor] = timelines(site) - {old}
-    wait_until(lambda: list(successor.glob("heartbeats/0*")), "no heartbeat")
+    wait_until(lambda: layout.heartbeats(site.root, successor.name), "no heartbeat")
     site.standby.kill()
     show = hide(successor, tmp_path)
 
@@ -407,10 +408,10 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site, tmp_path):
 
     # The attacker hides the successor, and passes the tail off as each of the next segments.
     hide((timelines(site) - {first}).pop(), tmp_path)
-    [tail] = first.glob("tail/*")
-    last = int(site.segments()[-1].stem)
+    [tail] = layout.numbered(site.root, "tail", first.name)
+    last = layout.number_of(site.segments()[-1])
     for index in range(last + 1, last + 10):
-        shutil.copy(tail, first / "log" / f"{index:020}.seg")
+        shutil.copy(tail, layout.new_segment(first, index))
     assert "uncommitted" not in ctl("history", "key", "--repository", site.url, "--keys", site.keys, "--values",
                                     check=False)
     try:

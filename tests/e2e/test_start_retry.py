@@ -8,6 +8,7 @@ import subprocess
 
 import pytest
 
+from harness import layout
 from harness.backup import wait_archived
 from harness.cluster import Cluster, Node, free_ports, wait_until
 from harness.membership import put
@@ -54,11 +55,11 @@ def test_a_copy_outlasts_an_outage_during_the_download(backup, tmp_path, stop, m
     with Cluster(1, ["--backup-repository", backup.url]) as cluster:
         put(cluster.start(), "key", "real")
         wait_archived(cluster)
-        wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(backup.root), "no base backup")
         node = Node("copy", cluster.directory, *free_ports(2),
                     ["--standby-of", backup.url, f"--stop-at={stop}", "--encryption-key", f"command:echo {KEY}"])
         cluster.nodes.append(node)
-        outage = gate(node, backup.url, calls="get*/base/*/[!m]*", action="exit 75")  # all but the manifest
+        outage = gate(node, backup.url, calls="get*/base/*/rows-*", action="exit 75")
         outage.touch()
         node.start().wait_for(message)
         outage.unlink()

@@ -15,6 +15,7 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
+from harness import layout
 from harness.auth import DENIED, EMPTY, User, create_users
 from harness.backup import restore_member, wait_archived
 from harness.certs import Authority
@@ -646,7 +647,7 @@ def test_a_member_that_is_converted_after_an_automatic_restore_rejoins(backup):
                           "--if-empty=restore"]
         swap(*voters)
         holdfastctl(voters[0].endpoint, "put", "key", "kept")
-        wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(backup.root), "no base backup")
         stop(*voters)
         for node in voters:
             shutil.rmtree(node.data_dir)

@@ -5,6 +5,7 @@ from datetime import datetime, timezone
 
 import pytest
 
+from harness import layout
 from harness.backup import BUMP, records, restore_member, supersede, wait_archived
 from harness.cluster import READY, Cluster, Node, control, ctl, free_ports, holdfastctl, revision_of, wait_until
 from harness.standby import accepts_writes, has_value, standby_of, unreachable
@@ -23,7 +24,7 @@ def archived_cluster(root, timeout):
     cluster = Cluster(1, flags=["--backup-repository", f"file://{root}", "--backup-heartbeat-timeout", timeout])
     holdfastctl(cluster.start().endpoints, "put", "key", "first")
     wait_archived(cluster)
-    wait_until(lambda: list(root.glob("*/*/heartbeats/0*")), "no heartbeat")
+    wait_until(lambda: layout.heartbeats(root), "no heartbeat")
     return cluster
 
 
@@ -193,7 +194,7 @@ def test_a_timeline_that_a_restore_has_undone_remains_a_target(root, tmp_path):
         assert f"Restored  revision {revision}" in ctl("restore", "--repository", url, *target, "--data-dir",
                                                        tmp_path / f"restored{i}")
     ctl("backup", "check", "--repository", url)
-    for segment in root.glob("*/00000002-*/log/*.seg"):
+    for segment in layout.segments(root, "00000002-*"):
         segment.unlink()
     assert "second: the restore point cannot be restored" in ctl("backup", "check", "--repository", url, check=False)
 
@@ -309,7 +310,7 @@ def test_the_second_repository_is_no_way_around_the_fence(root, tmp_path):
     second.mkdir()
     with Cluster(1, flags=["--backup-repository", f"file://{root}", "--backup-repository", f"file://{second}"]) as cluster:
         [node] = cluster.start().nodes
-        wait_until(lambda: list(second.glob("*/*/heartbeats/0*")) and list(second.glob("*/*/base/*/manifest")),
+        wait_until(lambda: layout.heartbeats(second) and layout.manifests(second),
                    "no heartbeat or base backup")
         twin = twin_of(node, tmp_path)
         twin.flags.remove("--backup-repository")
@@ -400,7 +401,7 @@ def test_a_cluster_without_its_first_repository_is_live_in_the_second(root, tmp_
     urls = [f"file://{root}", f"file://{second}"]
     with Cluster(1, [word for url in urls for word in ("--backup-repository", url)]) as cluster:
         [node] = cluster.start().nodes
-        wait_until(lambda: list(second.glob("*/*/heartbeats/0*")), "no heartbeat")
+        wait_until(lambda: layout.heartbeats(second), "no heartbeat")
         standby = standby_of(cluster, urls[0], "standby")
         cluster.nodes.append(standby)
         standby.flags += ["--backup-repository", urls[1]]
@@ -408,7 +409,7 @@ def test_a_cluster_without_its_first_repository_is_live_in_the_second(root, tmp_
         node.kill()
         with unreachable(root):
             holdfastctl(standby.endpoint, "standby", "promote", "--without-archive")
-            wait_until(lambda: list(second.glob("*/00000002-*/heartbeats/0*")), "the promoted cluster looks lost")
+            wait_until(lambda: layout.heartbeats(second, "00000002-*"), "the promoted cluster looks lost")
 
 
 def test_verify_skips_an_earlier_timeline_only_if_it_was_removed(root):
@@ -420,7 +421,7 @@ def test_verify_skips_an_earlier_timeline_only_if_it_was_removed(root):
         shutil.rmtree(node.data_dir)
         restore_member(node, repository)
         supersede(node, root).start().wait_ready()
-        wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 2, "no second base backup")
+        wait_until(lambda: len(layout.manifests(root)) == 2, "no second base backup")
         wait_archived(cluster)
     earlier, = root.glob("*/00000001-*")
     shutil.rmtree(earlier)

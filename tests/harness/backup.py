@@ -1,11 +1,11 @@
 """Backup repositories: creating one, waiting for the archiver, and restoring from it."""
 
 import contextlib
-import pathlib
 import shutil
 import subprocess
 import time
 
+from harness import layout
 from harness.cluster import HOLDFASTCTL, ctl, holdfastctl, leader_of, run, status, wait_until
 from harness.faults import Rpc
 from harness.metrics import metric
@@ -57,7 +57,7 @@ class Backup:
         return both
 
     def segments(self):
-        return sorted(self.root.glob("*/*/log/*.seg"))
+        return layout.segments(self.root)
 
 
 def wait_archived(cluster):
@@ -80,22 +80,22 @@ def restore_member(node, repository, *target, check=True):
 
 def records(root):
     """Returns the timeline records, with the current one last."""
-    return sorted(root.glob("*/timelines/0*"))
+    return sorted(root.glob("*/timelines/9*"), key=lambda path: (path.parent, layout.number_of(path)))
 
 
 def record_of(timeline):
-    return timeline.with_name("timelines") / timeline.name[:8]
+    return timeline.with_name("timelines") / layout.record_name(int(timeline.name[:8]))
 
 
 def next_record(root):
     current = records(root)[-1]
-    return current.with_name(f"{int(current.name) + 1:08}")
+    return current.with_name(layout.record_name(layout.number_of(current) + 1))
 
 
 def supersede(node, root):
     """Lets the node's restored or forced cluster supersede the current timeline without waiting."""
     node.flags = [flag for flag in node.flags if not flag.startswith("--supersede-timeline")]
-    node.flags.append(f"--supersede-timeline={int(records(root)[-1].name)}")
+    node.flags.append(f"--supersede-timeline={layout.number_of(records(root)[-1])}")
     return node
 
 
@@ -118,20 +118,19 @@ def obstruct_log(timeline, node):
     """Plants a directory at every name that the next segment can have."""
     for index in range(1, status(node)["raftIndex"] + 10):
         try:
-            (timeline / "log" / f"{index:020}.seg").mkdir(parents=True)
+            layout.new_segment(timeline, index).mkdir()
         except FileExistsError:
             pass
 
 
 def add_base_backup(cluster, url):
     """Makes the leader upload a base backup, by hiding the existing ones while the cluster restarts."""
-    root = pathlib.Path(url.removeprefix("file://"))
     wait_archived(cluster)
     for node in cluster.nodes:
         node.stop()
-    hidden = [path.rename(path.with_name("hidden")) for path in list(root.glob("*/*/base/*/manifest"))]
+    hidden = [path.rename(path.with_name("hidden")) for path in layout.manifests(url)]
     cluster.start()
-    wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
+    wait_until(lambda: layout.manifests(url), "no base backup")
     wait_archived(cluster)
     for path in hidden:
         path.rename(path.with_name("manifest"))

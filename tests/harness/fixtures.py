@@ -5,6 +5,7 @@ The tests of a module share `cluster`, so a test that breaks a member starts its
 
 import pytest
 
+from harness import layout
 from harness.backup import RECIPIENT, Backup, fill, wait_archived
 from harness.cluster import Cluster, ctl, holdfastctl, shut_down, wait_until
 from harness.rpc import Client
@@ -78,6 +79,6 @@ def site(tmp_path):
                            "--backup-keys", str(members)]) as cluster:
         site = Site(cluster.start(), root, standbys)
         site.put("old")
-        wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
+        wait_until(lambda: layout.manifests(root), "no base backup")
         yield site
         shut_down(site.standby)

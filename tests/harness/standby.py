@@ -4,6 +4,7 @@ import contextlib
 import pathlib
 import shutil
 
+from harness import layout
 from harness.backup import copy_archive, supersede, wait_archived
 from harness.cluster import Cluster, Node, ctl, free_ports, holdfastctl, wait_until
 
@@ -37,7 +38,7 @@ class Site:
                                                     "key", check=False).stderr
 
     def segments(self):
-        return sorted(self.root.glob("*/*/log/*.seg"))
+        return layout.segments(self.root)
 
     def copies(self):
         data = pathlib.Path(self.standby.member_dir)
@@ -56,7 +57,7 @@ class Site:
 
 
 def timelines(site):
-    return {path.parents[2] for path in site.root.glob("*/*/base/*/manifest")}
+    return layout.restorable_timelines(site.root)
 
 
 def restore(site, timeline):
