@@ -82,7 +82,8 @@ static enum fetch_err base_add(struct catalog *c, struct base_cursor *cursor)
 /* Reads older base backups, up to the horizon. A damaged manifest invalidates only its own. */
 static bool bases_read(struct catalog *c)
 {
-    struct base_cursor cursor = { .below = c->base_count > 0 ? c->bases[0].pos.index : UINT64_MAX };
+    struct base_cursor cursor = { .below = c->base_count > 0 ? c->bases[0].pos.index : UINT64_MAX,
+                                  .stops_at_cold = c->stops_at_cold };
     enum fetch_err err = FETCH_OK;
     bases_reverse(c);
     for (size_t i = 0, beyond = 0; beyond <= c->horizon.spare; i++) {
@@ -91,7 +92,9 @@ static bool bases_read(struct catalog *c)
         beyond = is_within(&c->bases[i], &c->horizon) ? 0 : beyond + 1;
     }
     bases_reverse(c);
-    c->is_partial = err != FETCH_ABSENT;
+    c->is_partial = err != FETCH_ABSENT || cursor.is_cold;
+    if (cursor.is_cold)
+        c->cold_index = cursor.below;
     if (!error_is_set(&c->damaged))
         c->damaged = cursor.damaged;
     return err != FETCH_FAILED;

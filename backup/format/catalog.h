@@ -53,11 +53,14 @@ struct catalog {
     struct timeline_record timeline;
     struct catalog_window window;
     struct catalog_horizon horizon;
-    bool is_partial;                    /* there may be base backups before bases[0] */
-    bool is_chosen;                     /* the caller named the timeline */
-    bool is_empty;                      /* the repository has no cluster */
-    bool is_ambiguous;                  /* there are several clusters, and the caller named none */
-    struct timeline_id newer;           /* a newer timeline without a base backup; name "": none */
+    bool is_partial;          /* there may be base backups before bases[0] */
+    bool stops_at_cold;       /* set by the user: extend no further than a cold manifest */
+    uint64_t cold_index;      /* of that manifest; 0: none was found */
+    uint64_t until_index;     /* if set, later log is not listed, and `last` is not read */
+    bool is_chosen;           /* the caller named the timeline */
+    bool is_empty;            /* the repository has no cluster */
+    bool is_ambiguous;        /* there are several clusters, and the caller named none */
+    struct timeline_id newer; /* a newer timeline without a base backup; name "": none */
     struct timeline_record first_newer; /* the earliest such timeline */
     struct base *bases;                 /* valid ones, in ascending index order; at least one */
     size_t base_count;

@@ -1,11 +1,16 @@
 /* Lists the segments and bundles of one timeline, whatever names an attacker has added to it. */
 #include <stdlib.h>
 
+#include "backup/format/bundle.h"
 #include "backup/format/catalog_internal.h"
 #include "backup/format/series.h"
 #include "base/number.h"
+#include "proto/entry.h"
 
-enum { DAMAGED_LOG_FILES_MAX = 1024 };
+enum {
+    DAMAGED_LOG_FILES_MAX = 1024,
+    BUNDLE_ENTRIES_MAX = BUNDLE_ENTRY_BYTES_MAX / ENTRY_HEADER_BYTES_MIN,
+};
 
 /* Orders by first entry, and then by descending size. */
 static int file_compare(const void *a, const void *b)
@@ -145,7 +150,7 @@ struct listing {
     uint64_t covered_from; /* the first entry of the oldest trusted bundle so far */
     size_t bundle_count;
     size_t next_bundle; /* the newest one that may cover the next segment */
-    uint64_t ceiling;   /* for the segments */
+    uint64_t ceiling;   /* files that start after this entry are skipped */
 };
 
 /* Whether a bundle's name is reason enough not to list the files in its range. */
@@ -171,7 +176,7 @@ static bool on_bundle_name(void *owner, const struct repository_entry *entry)
 {
     struct listing *l = owner;
     struct path_log file;
-    if (!path_parse_bundle(entry->name, &file))
+    if (!path_parse_bundle(entry->name, &file) || file.first_index > l->ceiling)
         return true;
     if (file.first_index < l->covered_from) {
         if (!segment_add(l->catalog, file, entry->bytes))
@@ -227,12 +232,17 @@ static bool files_list(struct catalog *c, size_t margin, uint64_t *ret_floor_ind
 {
     struct object_path dir = path_dir(&c->timeline.id, "log");
     struct object_path bundles = path_dir(&c->timeline.id, "bundles");
-    struct listing b = { .catalog = c, .margin = margin, .covered_from = UINT64_MAX };
+    uint64_t until = c->until_index > 0 ? c->until_index : UINT64_MAX;
+    uint64_t bundle_ceiling = until + min_u64(BUNDLE_ENTRIES_MAX, UINT64_MAX - until);
+    struct listing b = {
+        .catalog = c, .margin = margin, .covered_from = UINT64_MAX, .ceiling = until
+    };
     c->segment_count = c->redundant_count = 0;
-    if (series_list(c->repository, bundles.text, NULL, on_bundle_name, &b) != REPOSITORY_OK)
+    if (series_list(c->repository, bundles.text, &bundle_ceiling, on_bundle_name, &b) !=
+        REPOSITORY_OK)
         return repository_failed(c);
     struct listing s = {
-        .catalog = c, .margin = margin, .bundle_count = c->segment_count, .ceiling = UINT64_MAX
+        .catalog = c, .margin = margin, .bundle_count = c->segment_count, .ceiling = until
     };
     if (series_list(c->repository, dir.text, &s.ceiling, on_segment_name, &s) != REPOSITORY_OK)
         return repository_failed(c);
@@ -273,13 +283,14 @@ bool catalog_log_list(struct catalog *c)
     for (size_t margin = 1; margin <= REPOSITORY_LIST_OBJECTS_MAX;) {
         size_t damaged = c->damaged_log_count;
         uint64_t floor_index = 0;
-        if (!files_list(c, margin + 2 * damaged, &floor_index) || !last_find(c))
+        if (!files_list(c, margin + 2 * damaged, &floor_index) ||
+            (c->until_index == 0 && !last_find(c)))
             return false;
         if (c->last.last.index > c->max_index)
             c->max_index = c->last.last.index;
         if (c->damaged_log_count > damaged || c->has_too_much_damage || c->is_out_of_memory)
             continue;
-        if (c->last.last.index >= floor_index)
+        if (c->until_index > 0 || c->last.last.index >= floor_index)
             return true;
         margin *= 4;
     }

@@ -1,51 +1,105 @@
 #include "backup/format/meta.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
-enum { TEXT_BYTES = 24 };
+#include "backup/format/fetch.h"
+#include "backup/format/retention.h"
+#include "base/buffer.h"
+#include "base/number.h"
 
-struct newest {
-    const char *key;
-    uint64_t number;
-};
+enum { TEXT_BYTES = 24 * META_VALUES_MAX };
 
 static bool on_name(void *owner, const struct repository_entry *entry)
 {
-    struct newest *newest = owner;
+    struct meta *meta = owner;
     uint64_t number;
-    if (path_parse_numbered(entry->name, newest->key, &number))
-        newest->number = number;
-    return newest->number == 0;
+    if (path_parse_numbered(entry->name, meta->key, &number))
+        meta->version = number;
+    return meta->version == 0;
+}
+
+static enum repository_err version_find(struct repository *r, const struct timeline_id *timeline,
+                                        struct meta *meta)
+{
+    meta->version = 0;
+    return repository_list(r, path_dir(timeline, meta->key).text, "", on_name, meta);
+}
+
+static enum repository_err own_load(struct repository *r, const struct timeline_id *timeline,
+                                    struct meta *meta)
+{
+    char text[TEXT_BYTES] = "", *at = text, *end;
+    struct repository_got got;
+    enum repository_err err = version_find(r, timeline, meta);
+    if (err != REPOSITORY_OK || meta->version == 0)
+        return err;
+    err = repository_get(r, path_numbered(timeline, meta->key, meta->version).text, 0,
+                         (uint8_t *)text, sizeof text - 1, &got);
+    for (size_t i = 0; err == REPOSITORY_OK && i < meta->count; i++, at = end) {
+        uint64_t number = strtoull(at, &end, 10);
+        if (end == at || (*end != ' ' && *end != '\n'))
+            break;
+        meta->values[i] = number;
+    }
+    return err;
+}
+
+enum repository_err meta_load(struct repository *r, const struct timeline_id *timeline,
+                              uint32_t predecessors, struct meta *meta)
+{
+    enum repository_err err = own_load(r, timeline, meta);
+    uint64_t version = meta->version;
+    uint32_t number = timeline_number(timeline);
+    while (err == REPOSITORY_OK && meta->version == 0 && number > 1 && predecessors-- > 0) {
+        struct timeline_record record;
+        struct error ignored;
+        enum fetch_err found = fetch_record(r, timeline->cluster_id, --number, &record, &ignored);
+        if (found == FETCH_OK)
+            err = own_load(r, &record.id, meta);
+        else if (found == FETCH_FAILED)
+            err = REPOSITORY_E_IO;
+    }
+    meta->version = version;
+    return err;
+}
+
+enum repository_err meta_store(struct repository *r, const struct timeline_id *timeline,
+                               struct meta *meta)
+{
+    char text[TEXT_BYTES];
+    struct buffer line = buffer_text(text, sizeof text);
+    for (size_t i = 0; i < meta->count; i++)
+        buffer_add_format(&line, "%" PRIu64 "%c", meta->values[i],
+                          i + 1 < meta->count ? ' ' : '\n');
+    enum repository_err err = repository_create(
+        r, path_numbered(timeline, meta->key, meta->version + 1).text, slice_of_text(text));
+    meta->version += err == REPOSITORY_OK;
+    return err;
+}
+
+uint64_t meta_prune_due_ms(struct repository *r, const struct timeline_record *timeline)
+{
+    struct meta last = { META_PRUNED, 2, .values = { 0, RETENTION_DEFAULT.window_ms } };
+    enum repository_err err = own_load(r, &timeline->id, &last);
+    return err == REPOSITORY_OK || err == REPOSITORY_E_COLD
+               ? max_u64(last.values[0], timeline->began_ms + last.values[1])
+               : 0;
 }
 
 enum repository_err meta_read(struct repository *r, const struct timeline_id *timeline,
                               const char *key, uint64_t *value)
 {
-    char *end, text[TEXT_BYTES] = "";
-    struct repository_got got;
-    struct newest last = { .key = key };
-    enum repository_err err = repository_list(r, path_dir(timeline, key).text, "", on_name, &last);
-    if (err != REPOSITORY_OK || last.number == 0)
-        return err;
-    err = repository_get(r, path_numbered(timeline, key, last.number).text, 0, (uint8_t *)text,
-                         sizeof text - 1, &got);
-    uint64_t number = strtoull(text, &end, 10);
-    if (err == REPOSITORY_OK && end > text && *end == '\n')
-        *value = number;
+    struct meta meta = { key, 1, .values = { *value } };
+    enum repository_err err = own_load(r, timeline, &meta);
+    *value = meta.values[0];
     return err;
 }
 
 enum repository_err meta_write(struct repository *r, const struct timeline_id *timeline,
                                const char *key, uint64_t value)
 {
-    char text[TEXT_BYTES];
-    struct newest last = { .key = key };
-    enum repository_err err = repository_list(r, path_dir(timeline, key).text, "", on_name, &last);
-    if (err != REPOSITORY_OK)
-        return err;
-    snprintf(text, sizeof text, "%" PRIu64 "\n", value);
-    return repository_create(r, path_numbered(timeline, key, last.number + 1).text,
-                             slice_of_text(text));
+    struct meta meta = { key, 1, .values = { value } };
+    enum repository_err err = version_find(r, timeline, &meta);
+    return err == REPOSITORY_OK ? meta_store(r, timeline, &meta) : err;
 }

@@ -11,7 +11,7 @@
  *   verifications/<Unix ms>        a verification record (verification.h)
  *   heartbeats/<number>            a heartbeat (heartbeat.h)
  *   timeline                       the record of a timeline that is not in the chain
- *   <key>/<number>                 state kept by `backup prune` (meta.h)
+ *   <key>/<number>                 state kept by `backup prune` and `verify` (meta.h)
  *
  * A base backup is named after its last entry rather than its revision, because leases and users
  * change without a new revision. Cluster IDs have 16 hexadecimal digits, and indexes 20 decimal

@@ -42,6 +42,12 @@ enum fetch_err restore_points_read(struct repository *r, const struct timeline_i
                                    struct restore_point **ret_restore_points, size_t *ret_count,
                                    struct error *error) MUST_USE;
 
+/* Likewise, but unless `cold` is NULL, omits those in cold storage, and adds them to that count. */
+enum fetch_err restore_points_read_warm(struct repository *r, const struct timeline_id *timeline,
+                                        struct restore_point **ret_restore_points,
+                                        size_t *ret_count, size_t *cold, struct error *error)
+    MUST_USE;
+
 /* Whether this timeline or an ancestor has a restore point of this name. False after an error. */
 bool restore_point_exists(struct repository *r, const struct timeline_id *timeline,
                           const char *name);

@@ -22,6 +22,8 @@ struct retention_rules {
     uint32_t days, weeks, months;
 };
 
+#define RETENTION_DEFAULT ((struct retention_rules){ (uint64_t)14 * 24 * 3600 * 1000, 30, 12, 12 })
+
 struct retention_base {
     uint64_t index; /* of its last entry */
     uint64_t wall_ms;

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { NUMBER_BYTES_MAX = 24 };
+enum { NUMBER_BYTES_MAX = 24, DRILL_SEARCH_RECORDS = 2000 };
 
 enum repository_err verification_put(struct repository *r, const struct timeline_id *timeline,
                                      uint64_t wall_ms, uint64_t restore_ms)
@@ -42,9 +42,16 @@ enum repository_err verification_find(struct repository *r, const struct timelin
     return repository_list(r, path_dir(timeline, "verifications").text, "", on_name, ret_wall_ms);
 }
 
+struct drill_search {
+    uint64_t *wall_ms;
+    size_t records;
+};
+
 static bool on_drill_name(void *owner, const struct repository_entry *entry)
 {
-    return entry->bytes == 0 || on_name(owner, entry);
+    struct drill_search *search = owner;
+    return (entry->bytes == 0 || on_name(search->wall_ms, entry)) &&
+           ++search->records < DRILL_SEARCH_RECORDS;
 }
 
 enum repository_err verification_find_drill(struct repository *r,
@@ -53,5 +60,5 @@ enum repository_err verification_find_drill(struct repository *r,
 {
     *ret_wall_ms = 0;
     return repository_list(r, path_dir(timeline, "verifications").text, "", on_drill_name,
-                           ret_wall_ms);
+                           &(struct drill_search){ .wall_ms = ret_wall_ms });
 }

@@ -20,7 +20,7 @@ enum repository_err verification_put(struct repository *r, const struct timeline
 /* Finds the newest record. *ret_wall_ms is 0 if there is none. */
 enum repository_err verification_find(struct repository *r, const struct timeline_id *timeline,
                                       uint64_t *ret_wall_ms) MUST_USE;
-/* Likewise, but only among drills. */
+/* Likewise, but only for a drill among the newest 2,000 records. */
 enum repository_err verification_find_drill(struct repository *r,
                                             const struct timeline_id *timeline,
                                             uint64_t *ret_wall_ms) MUST_USE;

@@ -700,6 +700,22 @@ static enum repository_err file_remove(struct repository *repository, const char
     return err;
 }
 
+static enum repository_err file_stored_ms(struct repository *repository, const char *name,
+                                          uint64_t *ret_wall_ms)
+{
+    struct file_repository *r = (struct file_repository *)repository;
+    struct stat st;
+    int parent_fd = parent_open(r, name, WALK_EXISTING);
+    if (parent_fd < 0)
+        return fail(r, "open", name);
+    bool ok = fstatat(parent_fd, last_component(name), &st, AT_SYMLINK_NOFOLLOW) == 0;
+    close_keeping_errno(parent_fd);
+    if (!ok)
+        return fail(r, "read", name);
+    *ret_wall_ms = (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000;
+    return REPOSITORY_OK;
+}
+
 const struct repository_kind repository_file_kind = {
     .scheme = "file://",
     .syntax = "file:///path",
@@ -713,4 +729,5 @@ const struct repository_kind repository_file_kind = {
     .list = file_list,
     .list_dirs = file_list_dirs,
     .remove = file_remove,
+    .stored_ms = file_stored_ms,
 };

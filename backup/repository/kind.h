@@ -21,6 +21,7 @@ struct repository {
     struct error error;
     bool had_outage;
     bool has_refused_removal;
+    bool was_cold;
 };
 
 struct repository_put {
@@ -56,6 +57,9 @@ struct repository_kind {
     enum repository_err (*remove)(struct repository *repository, const char *name);
     /* NULL: object lock is not supported. */
     enum repository_err (*lock_days)(struct repository *repository, uint32_t *ret_days);
+    /* NULL: the store has no clock. */
+    enum repository_err (*stored_ms)(struct repository *repository, const char *name,
+                                     uint64_t *ret_wall_ms);
 };
 
 extern const struct repository_kind repository_file_kind;

@@ -212,6 +212,7 @@ enum repository_err repository_get(struct repository *repository, const char *na
     enum repository_err err = check(repository, name);
     if (err == REPOSITORY_OK)
         err = repository->kind->get(repository, name, offset, to, size, ret_got);
+    repository->was_cold = err == REPOSITORY_E_COLD;
     if (err != REPOSITORY_OK)
         return err;
     uint64_t rest = offset < ret_got->total ? ret_got->total - offset : 0;
@@ -264,6 +265,21 @@ enum repository_err repository_get_whole(struct repository *repository, const ch
     *ret_bytes = bytes;
     *ret_size = got.size;
     return REPOSITORY_OK;
+}
+
+bool repository_was_cold(const struct repository *repository)
+{
+    return repository->was_cold;
+}
+
+enum repository_err repository_stored_ms(struct repository *repository, const char *name,
+                                         uint64_t *ret_wall_ms)
+{
+    enum repository_err err = check(repository, name);
+    *ret_wall_ms = 0;
+    return err == REPOSITORY_OK && repository->kind->stored_ms != NULL
+               ? repository->kind->stored_ms(repository, name, ret_wall_ms)
+               : err;
 }
 
 /* ---- create ---- */

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "backup/repository/s3_xml.h"
 #include "base/assert.h"
@@ -247,6 +248,19 @@ static enum repository_err s3_get(struct repository *repository, const char *nam
     return REPOSITORY_OK;
 }
 
+static enum repository_err s3_stored_ms(struct repository *repository, const char *name,
+                                        uint64_t *ret_wall_ms)
+{
+    struct s3_repository *r = (struct s3_repository *)repository;
+    struct repository_got got;
+    struct tm utc = { 0 };
+    enum repository_err err = size_get(r, name, s3_key_of(r, name).text, &got);
+    const char *date = err == REPOSITORY_OK ? s3_header(r->client, "last-modified") : NULL;
+    if (date != NULL && strptime(date, "%a, %d %b %Y %T GMT", &utc) != NULL)
+        *ret_wall_ms = (uint64_t)timegm(&utc) * 1000;
+    return err;
+}
+
 /* ---- list ---- */
 
 /* Most listings stop after a few names, so the first page is short. */
@@ -472,4 +486,5 @@ const struct repository_kind repository_s3_kind = {
     .list_dirs = s3_list_dirs,
     .remove = s3_remove,
     .lock_days = s3_lock_days,
+    .stored_ms = s3_stored_ms,
 };

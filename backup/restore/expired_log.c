@@ -10,8 +10,9 @@ struct sweep {
     struct expired_log *log;
     struct catalog_segment *files; /* one batch, newest first */
     size_t count;
-    uint64_t next_index; /* at which the segment after the current one starts */
-    bool is_at_boundary; /* no valid header has been read since the last segment that is kept */
+    uint64_t next_index;  /* at which the segment after the current one starts */
+    bool is_at_boundary;  /* no valid header has been read since the last segment that is kept */
+    uint64_t total_bytes; /* according to the previous sweep */
     struct error *error;
 };
 
@@ -47,14 +48,21 @@ static uint64_t segment_judge(struct sweep *s, uint64_t first_index)
 static bool is_expired(struct sweep *s, struct path_log file)
 {
     const struct expired_log *log = s->log;
+    if (file.first_index <= log->kept_index)
+        return false;
     if (file.last_index == 0)
         file.last_index = segment_judge(s, file.first_index);
     else if (file.last_index >= log->catalog->last.last.index ||
              is_kept(s, file.first_index, file.last_index))
         return false;
     for (size_t i = 1; i < log->catalog->base_count && file.last_index > log->bases[i - 1].index;
-         i++)
-        log->follows_expired[i] |= file.first_index <= log->bases[i].index;
+         i++) {
+        if (file.first_index > log->bases[i].index)
+            continue;
+        if (log->remover != NULL && !log->follows_expired[i])
+            return false;
+        log->follows_expired[i] = true;
+    }
     return file.last_index > 0;
 }
 
@@ -85,6 +93,8 @@ static bool on_removed(void *owner, size_t number, void *item)
     const struct removal *removal = item;
     if (removal->err == REPOSITORY_OK)
         file_count(s, number);
+    if (s->log->progress != NULL)
+        s->log->progress(s->log->owner, s->log->bytes, s->total_bytes);
     s->log->locked += removal->err == REPOSITORY_E_LOCKED;
     return removal->err == REPOSITORY_OK || removal->err == REPOSITORY_E_LOCKED ||
            error_set(s->error, "%s", removal->why.message);
@@ -105,13 +115,19 @@ static bool batch_sweep(struct sweep *s)
     return true;
 }
 
+static bool is_below_floor(const struct sweep *s, struct path_log file)
+{
+    return file.first_index > 0 && file.first_index <= s->log->kept_index &&
+           file.last_index <= s->log->kept_index;
+}
+
 static bool on_name(void *owner, const struct repository_entry *entry)
 {
     struct sweep *s = owner;
     struct path_log file = { 0 };
     if (path_parse_segment(entry->name, &file.first_index) || path_parse_bundle(entry->name, &file))
         s->files[s->count++] = (struct catalog_segment){ .file = file, .bytes = entry->bytes };
-    return s->count < BATCH_FILES;
+    return s->count < BATCH_FILES && !is_below_floor(s, file);
 }
 
 static bool dir_sweep(struct sweep *s, const char *dir, uint64_t ceiling)
@@ -137,6 +153,7 @@ bool expired_log_sweep(struct expired_log *log, struct error *error)
     struct sweep s = { .log = log,
                        .files = malloc(BATCH_FILES * sizeof *s.files),
                        .next_index = UINT64_MAX,
+                       .total_bytes = log->bytes,
                        .error = error };
     if (s.files == NULL)
         return error_set(error, "out of memory");

@@ -18,6 +18,9 @@ struct expired_log {
     const struct catalog *catalog;
     const struct retention_base *bases; /* as in the catalog, after retention_evaluate */
     const struct worker_pool *remover;  /* NULL: nothing is removed */
+    uint64_t kept_index; /* files that start at or before this entry are kept regardless */
+    void (*progress)(void *owner, uint64_t bytes, uint64_t total); /* of the removal; may be NULL */
+    void *owner;
     /* Results. */
     bool *follows_expired; /* per base backup: some log since its predecessor has expired */
     size_t files;
@@ -25,6 +28,8 @@ struct expired_log {
     size_t locked; /* not removed because of object lock */
 };
 
+/* Call first without a remover. A later call removes only what that one has announced in
+ * follows_expired. */
 bool expired_log_sweep(struct expired_log *log, struct error *error) MUST_USE;
 
 #endif

@@ -1,15 +1,19 @@
 #include "backup/restore/prune.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "backup/format/heartbeat.h"
 #include "backup/format/meta.h"
 #include "backup/format/series.h"
+#include "backup/format/timelines.h"
 #include "backup/restore/expired_log.h"
 #include "backup/restore/timestamps.h"
 #include "backup/restore/verify.h"
 #include "base/number.h"
 #include "state/machine/incident.h"
+
+enum { POLICY_PREDECESSORS_MAX = 1024, CLOCK_CONFLICT_MS = 24 * 3600 * 1000 };
 
 struct prune {
     const struct prune_options *options;
@@ -19,7 +23,13 @@ struct prune {
     struct retention_restore_point *restore_points;
     size_t restore_point_count;
     uint64_t incident_ms; /* the window reaches back before this; 0: no incident */
-    bool has_new_window;
+    struct retention_rules rules;
+    struct meta policy;
+    bool has_unsaved_policy;
+    uint64_t end_ms;        /* of the window */
+    uint64_t stored_end_ms; /* when the store received the newest file; 0: unknown or ignored */
+    uint64_t fork_index; /* where the current timeline's history leaves this one; 0: it does not */
+    uint64_t base_bytes; /* of the expired base backups */
     struct expired_log expired;
     struct error *error;
 };
@@ -30,15 +40,18 @@ static bool catalog_failed(struct prune *p)
     return false;
 }
 
-/* ---- preconditions ---- */
-
-static bool meta_save(struct prune *p, const char *key, uint64_t value)
+static bool repository_failed(struct prune *p)
 {
-    struct repository *r = p->catalog->repository;
-    return p->options->is_dry ||
-           meta_write(r, &p->catalog->timeline.id, key, value) == REPOSITORY_OK ||
-           error_set(p->error, "%s", repository_error(r));
+    return error_set(p->error, "%s", repository_error(p->catalog->repository));
 }
+
+static void progress_show(const struct prune *p, const char *what, uint64_t bytes, uint64_t total)
+{
+    if (p->options->progress != NULL)
+        p->options->progress(p->options->owner, what, bytes, total);
+}
+
+/* ---- preconditions ---- */
 
 /* Retention and removal both go by position, so a duplicate could be kept and removed at once. */
 static bool order_check(struct prune *p)
@@ -49,36 +62,119 @@ static bool order_check(struct prune *p)
                      path_dir(&p->catalog->timeline.id, "").text);
 }
 
-/* The record is unsigned and may outlive its cluster, so its age is checked here too. */
-static bool incident_find(struct prune *p)
+/* The record is unsigned and may outlive its cluster, so its age is checked here too. A clock that
+ * is ahead of the store's must not end the hold. */
+static bool incident_find(struct prune *p, uint64_t *ret_ms)
 {
-    struct repository *r = p->catalog->repository;
-    if (meta_read(r, &p->catalog->timeline.id, META_INCIDENT, &p->incident_ms) != REPOSITORY_OK)
-        return error_set(p->error, "%s", repository_error(r));
-    if (p->incident_ms + INCIDENT_PRUNE_HOLD_MS <= p->options->now_ms)
-        p->incident_ms = 0;
+    uint64_t now_ms =
+        p->stored_end_ms > 0 ? min_u64(p->options->now_ms, p->stored_end_ms) : p->options->now_ms;
+    *ret_ms = 0;
+    if (meta_read(p->catalog->repository, &p->catalog->timeline.id, META_INCIDENT, ret_ms) !=
+        REPOSITORY_OK)
+        return repository_failed(p);
+    if (*ret_ms + INCIDENT_PRUNE_HOLD_MS <= now_ms)
+        *ret_ms = 0;
     return true;
 }
 
-/* A shorter window is usually a typo or a forgotten flag, and removal cannot be undone. */
-static bool window_check(struct prune *p)
+/* A policy that keeps less is usually a typo, and removal cannot be undone. */
+static bool policy_find(struct prune *p)
 {
-    struct repository *r = p->catalog->repository;
-    uint64_t before_ms = p->options->first_window_ms, window_ms = p->options->rules.window_ms;
-    if (meta_read(r, &p->catalog->timeline.id, META_WINDOW, &before_ms) != REPOSITORY_OK)
-        return error_set(p->error, "%s", repository_error(r));
-    if (window_ms < before_ms && !p->options->is_forced)
-        return error_set(
-            p->error, "--window is shorter than the previous window of %gh; add --force to confirm",
-            (double)before_ms / 3600000);
-    p->has_new_window = window_ms != before_ms;
+    static const char *const flags[] = { "window", "days", "weeks", "months" };
+    const struct prune_options *o = p->options;
+    const struct retention_rules *first = &o->first_rules;
+    const bool is_default[] = { o->is_default.window, o->is_default.days, o->is_default.weeks,
+                                o->is_default.months };
+    uint64_t rules[] = { o->rules.window_ms, o->rules.days, o->rules.weeks, o->rules.months };
+    p->policy =
+        (struct meta){ META_WINDOW, 4,
+                       .values = { first->window_ms, first->days, first->weeks, first->months } };
+    if (meta_load(p->catalog->repository, &p->catalog->timeline.id, POLICY_PREDECESSORS_MAX,
+                  &p->policy) != REPOSITORY_OK)
+        return repository_failed(p);
+    p->has_unsaved_policy = p->policy.version == 0;
+    for (size_t i = 0; i < p->policy.count; i++) {
+        uint64_t recorded = min_u64(p->policy.values[i], i == 0 ? INT64_MAX : UINT32_MAX);
+        if (is_default[i]) {
+            rules[i] = max_u64(rules[i], recorded);
+            continue;
+        }
+        if (rules[i] < recorded && !o->is_forced)
+            return i == 0 ? error_set(p->error,
+                                      "--window is shorter than the previous window of %gh; add "
+                                      "--force to confirm",
+                                      (double)recorded / 3600000)
+                          : error_set(p->error,
+                                      "--%s is less than the previous %" PRIu64
+                                      "; add --force to confirm",
+                                      flags[i], recorded);
+        p->has_unsaved_policy |= rules[i] != recorded;
+        p->policy.values[i] = rules[i];
+    }
+    p->rules = (struct retention_rules){ rules[0], (uint32_t)rules[1], (uint32_t)rules[2],
+                                         (uint32_t)rules[3] };
     return true;
 }
 
-/* Metadata is stored last, because a full repository has no space for it until then. */
-static bool meta_commit(struct prune *p)
+/* A full repository has no space for the record until something has been removed. */
+static bool policy_save(struct prune *p, enum repository_err tolerated)
 {
-    return !p->has_new_window || meta_save(p, META_WINDOW, p->options->rules.window_ms);
+    if (!p->has_unsaved_policy || p->options->is_dry)
+        return true;
+    enum repository_err err =
+        meta_store(p->catalog->repository, &p->catalog->timeline.id, &p->policy);
+    p->has_unsaved_policy = err != REPOSITORY_OK;
+    return err == REPOSITORY_OK || err == tolerated || repository_failed(p);
+}
+
+/* A superseded cluster may go on writing. That must not expire the history before the fork, which
+ * its successor has no other copy of. */
+static bool fork_find(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    struct timeline_head head;
+    enum fetch_err err = FETCH_OK;
+    if (!timelines_head(c->repository, c->timeline.id.cluster_id, &head, p->error))
+        return false;
+    struct timeline_record *t = &head.current;
+    while (err == FETCH_OK && timeline_number(&t->id) > timeline_number(&c->timeline.id)) {
+        if (strcmp(t->parent.text, timeline_id_text(&c->timeline.id).text) == 0) {
+            p->fork_index = t->parent_index;
+            p->end_ms = min_u64(p->end_ms, t->began_ms);
+            return true;
+        }
+        err = timelines_parent(c->repository, t, p->error);
+    }
+    return err == FETCH_OK || err == FETCH_ABSENT;
+}
+
+/* *ret_ms is 0 if the object is gone, as it may be after bundling or another pruner. */
+static bool stored_time_find(struct prune *p, struct object_path name, uint64_t *ret_ms)
+{
+    enum repository_err err = repository_stored_ms(p->catalog->repository, name.text, ret_ms);
+    return err == REPOSITORY_OK || err == REPOSITORY_E_ABSENT || repository_failed(p);
+}
+
+/* The pruner may run on the leader's machine, where the store has the only independent clock. */
+static bool end_find(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    const struct timeline_id *id = &c->timeline.id;
+    uint64_t base_ms, log_ms = 0;
+    p->end_ms = min_u64(catalog_end(c).wall_ms, p->options->now_ms);
+    if (p->options->is_forced)
+        return true;
+    if (!stored_time_find(p, path_base_manifest(id, c->bases[c->base_count - 1].pos.index),
+                          &base_ms) ||
+        (c->segment_count > 0 &&
+         !stored_time_find(p, path_log(id, c->segments[c->segment_count - 1].file), &log_ms)))
+        return false;
+    p->stored_end_ms = max_u64(base_ms, log_ms);
+    if (p->stored_end_ms > 0) {
+        p->result.has_clock_conflict = p->end_ms > p->stored_end_ms + CLOCK_CONFLICT_MS;
+        p->end_ms = min_u64(p->end_ms, p->stored_end_ms);
+    }
+    return true;
 }
 
 /* ---- what is kept ---- */
@@ -139,16 +235,32 @@ static bool restore_points_find(struct prune *p)
     bool ok = p->restore_points != NULL || error_set(p->error, "out of memory");
     for (size_t i = 0; i < p->restore_point_count && ok; i++)
         ok = restore_point_index_find(p, &restore_points[i], &p->restore_points[i].index);
+    if (ok)
+        p->restore_points[p->restore_point_count].index = p->fork_index;
     free(restore_points);
     return ok;
 }
 
+/* Whether the store received the base backup within the window, whatever its own timestamp says. */
+static bool stored_age_check(struct prune *p, uint64_t index, uint64_t window_ms,
+                             bool *ret_is_recent)
+{
+    uint64_t stored_ms = 0;
+    if (p->stored_end_ms > 0 &&
+        !stored_time_find(p, path_base_manifest(&p->catalog->timeline.id, index), &stored_ms))
+        return false;
+    uint64_t age_ms = p->stored_end_ms - min_u64(stored_ms, p->stored_end_ms);
+    *ret_is_recent = stored_ms > 0 && age_ms < window_ms;
+    p->result.has_clock_conflict |= *ret_is_recent && window_ms - age_ms > CLOCK_CONFLICT_MS;
+    return true;
+}
+
 /* A base backup that was stamped by a slow clock is newer than it claims, and may not cover the
- * start of the window. The log before it shows that. */
+ * start of the window. The store's clock or the log before it shows that. */
 static bool retention_apply(struct prune *p, uint64_t end_ms)
 {
     const struct catalog *c = p->catalog;
-    struct retention_rules rules = p->options->rules;
+    struct retention_rules rules = p->rules;
     p->result.is_held = p->incident_ms > 0 && p->incident_ms <= end_ms &&
                         end_ms - p->incident_ms >= rules.window_ms;
     if (p->result.is_held)
@@ -157,12 +269,19 @@ static bool retention_apply(struct prune *p, uint64_t end_ms)
         struct timestamps_before before;
         size_t first = 0;
         retention_evaluate(&rules, end_ms, p->bases, c->base_count, p->restore_points,
-                           p->restore_point_count);
+                           p->restore_point_count + (p->fork_index > 0));
         while (p->bases[first].log_kept_until != UINT64_MAX)
             first++;
         if (first == 0)
             return true;
         struct retention_base *base = &p->bases[first];
+        bool is_recent;
+        if (!stored_age_check(p, base->index, rules.window_ms, &is_recent))
+            return false;
+        if (is_recent) {
+            base->wall_ms = end_ms + 1;
+            continue;
+        }
         if (!catalog_extend_log(p->catalog, first - min_u64(first, TIMESTAMPS_SPARE_BASES)))
             return catalog_failed(p);
         if (!timestamps_scan_before(c, &p->options->worker_pool, base->index, base->wall_ms,
@@ -177,20 +296,20 @@ static bool retention_apply(struct prune *p, uint64_t end_ms)
 static bool retention_decide(struct prune *p)
 {
     const struct catalog *c = p->catalog;
-    uint64_t end_ms = catalog_end(c).wall_ms;
     p->bases = calloc(c->base_count, sizeof *p->bases);
     if (p->bases == NULL)
         return error_set(p->error, "out of memory");
     for (size_t i = 0; i < c->base_count; i++)
         p->bases[i] = (struct retention_base){ .index = c->bases[i].pos.index,
                                                .wall_ms = c->bases[i].wall_ms };
-    if (!retention_apply(p, end_ms < p->options->now_ms ? end_ms : p->options->now_ms))
+    if (!retention_apply(p, p->end_ms))
         return false;
     for (size_t i = c->base_count; i > 0 && p->bases[i - 1].log_kept_until == UINT64_MAX; i--)
         p->result.since_ms = c->bases[i - 1].wall_ms;
     for (size_t i = 0; i < c->base_count; i++) {
         p->result.bases_kept += p->bases[i].is_kept;
         p->result.bases_removed += !p->bases[i].is_kept;
+        p->base_bytes += p->bases[i].is_kept ? 0 : c->bases[i].file_bytes;
     }
     return true;
 }
@@ -295,40 +414,88 @@ static bool base_file_prune(struct prune *p, void *state, const char *name, uint
         return true;
     if (!object_remove(p, name, bytes))
         return false;
+    if (!p->options->is_dry)
+        progress_show(p, "base backup", min_u64(p->result.bytes_removed, p->base_bytes),
+                      p->base_bytes);
     if (p->result.objects_locked > locked && path_parse_base(name, &index))
         base_scan->kept = index;
     return true;
 }
 
-/* Decides which log files to remove, and verifies every base backup that replaces something: each
- * one that follows a removed base backup or removed log, and the one that starts the window. */
+static void on_log_progress(void *owner, uint64_t bytes, uint64_t total)
+{
+    progress_show(owner, "log", bytes, total);
+}
+
+/* The log before the oldest readable base backup may belong to an unreadable one, which the window
+ * or a restore point needs. */
+static bool expired_log_find(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    bool has_unreadable = c->cold_index > 0 || error_is_set(&c->damaged);
+    p->expired = (struct expired_log){ .catalog = c,
+                                       .bases = p->bases,
+                                       .kept_index = has_unreadable ? c->bases[0].pos.index : 0,
+                                       .progress = on_log_progress,
+                                       .owner = p,
+                                       .follows_expired = calloc(c->base_count, sizeof(bool)) };
+    if (p->expired.follows_expired == NULL)
+        return error_set(p->error, "out of memory");
+    return expired_log_sweep(&p->expired, p->error);
+}
+
+/* Whether a base backup starts the window, or follows a removed base backup or removed log. */
+static bool is_replacement(const struct prune *p, size_t i)
+{
+    bool begins_window = p->bases[i].log_kept_until == UINT64_MAX &&
+                         (i == 0 || p->bases[i - 1].log_kept_until != UINT64_MAX);
+    bool follows_removed =
+        i > 0 && p->bases[i].is_kept && (!p->bases[i - 1].is_kept || p->expired.follows_expired[i]);
+    return (p->expired.files > 0 || p->result.bases_removed > 0) &&
+           (begins_window || follows_removed);
+}
+
 static bool replacements_verify(struct prune *p)
 {
     const struct catalog *c = p->catalog;
     struct error error;
-    p->expired = (struct expired_log){ .catalog = c,
-                                       .bases = p->bases,
-                                       .follows_expired = calloc(c->base_count, sizeof(bool)) };
-    if (p->expired.follows_expired == NULL)
-        return error_set(p->error, "out of memory");
-    if (!expired_log_sweep(&p->expired, p->error))
-        return false;
-    bool removes_any = p->expired.files > 0 || p->result.bases_removed > 0;
-    for (size_t i = 0; i < c->base_count && removes_any; i++) {
-        bool begins_window = p->bases[i].log_kept_until == UINT64_MAX &&
-                             (i == 0 || p->bases[i - 1].log_kept_until != UINT64_MAX);
-        bool follows_removed = i > 0 && p->bases[i].is_kept &&
-                               (!p->bases[i - 1].is_kept || p->expired.follows_expired[i]);
-        if ((begins_window || follows_removed) &&
-            !verify_base(&p->options->worker_pool, &c->bases[i], &error))
+    uint64_t bytes = 0, total = 0;
+    for (size_t i = 0; i < c->base_count; i++)
+        total += is_replacement(p, i) ? c->bases[i].file_bytes : 0;
+    for (size_t i = 0; i < c->base_count; i++) {
+        if (!is_replacement(p, i))
+            continue;
+        if (!verify_base(&p->options->worker_pool, &c->bases[i], &error))
             return error_set(
                 p->error,
                 "nothing is removed: a base backup that would replace older files "
                 "cannot be verified: %.500s; --keys must be able to decrypt it; if it is "
                 "damaged, remove %.200s",
                 error.message, path_base_manifest(&c->timeline.id, c->bases[i].pos.index).text);
+        bytes += c->bases[i].file_bytes;
+        progress_show(p, "verifying", bytes, total);
     }
     return true;
+}
+
+/* The verification may have taken hours. */
+static bool inputs_recheck(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    struct meta policy = p->policy;
+    struct restore_point *points;
+    size_t count;
+    uint64_t incident_ms;
+    if (meta_load(c->repository, &c->timeline.id, 0, &policy) != REPOSITORY_OK)
+        return repository_failed(p);
+    if (!incident_find(p, &incident_ms) ||
+        restore_points_read(c->repository, &c->timeline.id, &points, &count, p->error) != FETCH_OK)
+        return false;
+    free(points);
+    return (policy.version == p->policy.version && count == p->restore_point_count &&
+            incident_ms == p->incident_ms) ||
+           error_set(p->error, "nothing is removed: the retention policy, the restore points or "
+                               "the open incidents have changed meanwhile; run it again");
 }
 
 static bool log_remove(struct prune *p)
@@ -359,19 +526,53 @@ static bool verification_prune(struct prune *p, void *state, const char *name, u
     return stays || object_remove(p, name, bytes);
 }
 
+static bool meta_prune(struct prune *p, void *state, const char *name, uint64_t bytes)
+{
+    (void)bytes;
+    struct meta *newest = state;
+    uint64_t version;
+    if (!path_parse_numbered(name, newest->key, &version))
+        return true;
+    newest->version = max_u64(newest->version, version);
+    enum repository_err err =
+        version < newest->version ? repository_remove(p->catalog->repository, name) : REPOSITORY_OK;
+    return err == REPOSITORY_OK || err == REPOSITORY_E_LOCKED || repository_failed(p);
+}
+
+/* Removes outdated bookkeeping, and records the run for `doctor`. */
+static bool run_finish(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    struct meta run = { META_PRUNED, 2, .values = { p->options->now_ms, p->rules.window_ms } };
+    if (!heartbeats_prune(c->repository, &c->timeline.id, p->error) ||
+        !series_prune(p, META_SCRUBBED, meta_prune, &(struct meta){ .key = META_SCRUBBED }) ||
+        !series_prune(p, META_PRUNED, meta_prune, &run) || !policy_save(p, REPOSITORY_OK))
+        return false;
+    enum repository_err err = meta_store(c->repository, &c->timeline.id, &run);
+    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS || repository_failed(p);
+}
+
+bool prune_is_denied(const struct catalog *c)
+{
+    struct object_path unused = path_numbered(&c->timeline.id, META_PRUNED, 0);
+    return repository_remove(c->repository, unused.text) != REPOSITORY_OK &&
+           !repository_may_remove(c->repository);
+}
+
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,
                struct error *error)
 {
     struct prune p = { .options = options, .catalog = options->catalog, .error = error };
-    bool ok =
-        (catalog_extend_bases(p.catalog, CATALOG_ALL) || catalog_failed(&p)) && order_check(&p) &&
-        incident_find(&p) && window_check(&p) && restore_points_find(&p) && retention_decide(&p) &&
-        replacements_verify(&p) &&
-        series_prune(&p, "base", base_file_prune, &(struct base_scan){ 0 }) && log_remove(&p) &&
-        series_prune(&p, "verifications", verification_prune, &(struct verification_scan){ 0 }) &&
-        (options->is_dry ||
-         heartbeats_prune(p.catalog->repository, &p.catalog->timeline.id, error)) &&
-        meta_commit(&p);
+    p.catalog->stops_at_cold = true;
+    bool ok = (catalog_extend_bases(p.catalog, CATALOG_ALL) || catalog_failed(&p)) &&
+              order_check(&p) && policy_find(&p) && policy_save(&p, REPOSITORY_E_FULL) &&
+              end_find(&p) && fork_find(&p) && incident_find(&p, &p.incident_ms) &&
+              restore_points_find(&p) && retention_decide(&p) && expired_log_find(&p) &&
+              replacements_verify(&p) && inputs_recheck(&p);
+    ok = ok && series_prune(&p, "base", base_file_prune, &(struct base_scan){ 0 }) &&
+         log_remove(&p) &&
+         series_prune(&p, "verifications", verification_prune, &(struct verification_scan){ 0 }) &&
+         (options->is_dry || run_finish(&p));
     free(p.expired.follows_expired);
     free(p.bases);
     free(p.restore_points);

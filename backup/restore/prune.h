@@ -9,6 +9,10 @@
  * The manifest of a base backup is removed before its files, so a concurrent restore finds either
  * all of it or nothing. An interrupted run leaves orphaned files, which the next run removes.
  *
+ * Any node may prune, without a lock. The policy is recorded before anything is removed, and binds
+ * other pruners and later timelines. A base backup must be old enough by the clocks of the cluster,
+ * of the pruner and of the store. The window of a superseded timeline ends where it was superseded.
+ *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Errors:   false, with a message in `error`. Anything already removed was not needed. */
 #ifndef BACKUP_RESTORE_PRUNE_H
@@ -24,10 +28,17 @@ struct prune_options {
     struct catalog *catalog;        /* is extended as needed */
     struct worker_pool worker_pool; /* of the catalog's repository */
     struct retention_rules rules;
+    /* For each of these rules, a recorded one that keeps more takes precedence. The record is not
+     * signed, so it never causes more to be removed. */
+    struct {
+        bool window, days, weeks, months;
+    } is_default;
+    struct retention_rules first_rules; /* the policy to assume if none is recorded */
     uint64_t now_ms; /* local time, so that a future timestamp cannot make everything look old */
     bool is_dry;     /* only count */
-    bool is_forced;  /* accept a shorter window */
-    uint64_t first_window_ms; /* the previous window to assume if none is recorded */
+    bool is_forced;  /* accept rules that keep less, and ignore the store's clock */
+    void (*progress)(void *owner, const char *what, uint64_t bytes, uint64_t total); /* or NULL */
+    void *owner;
 };
 
 struct prune_result {
@@ -35,10 +46,14 @@ struct prune_result {
     size_t bases_removed;
     size_t objects_removed;
     uint64_t bytes_removed;
-    size_t objects_locked; /* expired, but still protected by object lock */
-    uint64_t since_ms;     /* start of the recovery window */
-    bool is_held;          /* the window was extended for an open incident */
+    size_t objects_locked;   /* expired, but still protected by object lock */
+    uint64_t since_ms;       /* start of the recovery window */
+    bool is_held;            /* the window was extended for an open incident */
+    bool has_clock_conflict; /* more was kept, because the store's clock differs by over a day */
 };
+
+/* Whether the repository refuses removals. Finds out by removing an object that does not exist. */
+bool prune_is_denied(const struct catalog *catalog);
 
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,
                struct error *error) MUST_USE;

@@ -68,7 +68,8 @@ backup:
     check: "17 * * * *"
     verify: "23 1 * * *"
     drill: ""
-    prune: ""
+    # Does nothing unless the job's keys can decrypt, and its credentials may delete.
+    prune: "43 3 * * *"
     # For jobs that should have the recovery key or the right to delete, which the members must not.
     # Each defaults to what the members use.
     keysSecret: ""

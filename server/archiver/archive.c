@@ -263,6 +263,8 @@ struct archive_status archive_status(const struct archive *a)
     status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
     if (a->ship.step == SHIP_RUN && a->verified_ms > 0 && now_ms > a->verified_ms)
         status.verification_age_ms = now_ms - a->verified_ms;
+    if (a->ship.step != SHIP_IDLE && a->prune_due_ms > 0 && now_ms > a->prune_due_ms)
+        status.unpruned_s = (now_ms - a->prune_due_ms) / 1000;
     status.fence_error = a->chain.health.last_error.message;
     status.failing_fence_checks = status.fence_error[0] != '\0';
     status.seen_ms = a->ship.observed.until_ms;

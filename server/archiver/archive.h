@@ -56,6 +56,7 @@ struct archive_status {
     uint64_t seen_ms;                 /* leader only: restorable_ms according to its last scan */
     uint64_t base_age_ms;             /* of the newest base backup; 0: none */
     uint64_t verification_age_ms;     /* leader only: since the last verification */
+    uint64_t unpruned_s;              /* leader only: for how long expired files have accumulated */
     /* of the last operation; "": it succeeded, or this member is not the leader */
     const char *last_error;
     uint64_t failing_fence_checks; /* leader only: at most one per repository */

@@ -175,10 +175,13 @@ struct archive_status archives_status(const struct archives *all)
     struct archive_counters counters = worst.counters;
     const char *fence_error = worst.fence_error;
     uint64_t failing_fence_checks = worst.failing_fence_checks;
+    uint64_t unpruned_s = worst.unpruned_s;
     for (size_t i = 1; i < all->count; i++) {
         struct archive_status status = archive_status(all->items[i]);
         counters_add(&counters, &status.counters);
         failing_fence_checks += status.failing_fence_checks;
+        if (status.unpruned_s > unpruned_s)
+            unpruned_s = status.unpruned_s;
         if (fence_error[0] == '\0')
             fence_error = status.fence_error;
         if (status.behind_ms > worst.behind_ms ||
@@ -189,6 +192,7 @@ struct archive_status archives_status(const struct archives *all)
     worst.counters.handovers = handover_count(all->handover);
     worst.fence_error = fence_error;
     worst.failing_fence_checks = failing_fence_checks;
+    worst.unpruned_s = unpruned_s;
     return worst;
 }
 

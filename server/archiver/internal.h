@@ -85,6 +85,7 @@ struct scan_result {
     bool is_complete;     /* no segment has been lost since the last scan */
     bool has_base;        /* a base backup at least as recent as the slot's */
     struct base base;     /* the newest base backup; pos.index 0: none */
+    uint64_t due_ms;      /* meta_prune_due_ms; 0: this scan did not look */
     uint64_t verified_ms; /* time of the last verification, or the timeline's start */
 };
 
@@ -170,6 +171,7 @@ struct archive {
     bool slot_needs_entry; /* write it even if it is up to date, to advance the log */
     uint64_t opened_ms;    /* wall clock */
     uint64_t verified_ms;  /* time of the last verification, or the timeline's start */
+    uint64_t prune_due_ms; /* see meta_prune_due_ms */
     uint64_t wake_ms;      /* when the next turn is needed */
     bool is_stopped;
 };

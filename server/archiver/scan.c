@@ -2,6 +2,7 @@
  * the log lacks. */
 
 #include "backup/format/meta.h"
+#include "backup/format/retention.h"
 #include "backup/format/series.h"
 #include "backup/format/verification.h"
 #include "base/number.h"
@@ -141,6 +142,16 @@ static uint64_t verification_time_find(struct repository *r, const struct timeli
                : timeline->began_ms;
 }
 
+/* Costs nothing on a young timeline, or in the first scan, which archiving waits for. */
+static uint64_t prune_due_find(struct repository *r, const struct timeline_record *timeline,
+                               const struct base *newest, uint64_t scan_count)
+{
+    enum { SCANS_PER_LOOKUP = 16 };
+    if (newest->wall_ms < timeline->began_ms + RETENTION_DEFAULT.window_ms)
+        return UINT64_MAX;
+    return scan_count % SCANS_PER_LOOKUP == 1 ? meta_prune_due_ms(r, timeline) : 0;
+}
+
 /* Tells `backup prune`, which sees only the repository, about open incidents. */
 static void hold_store(struct repository *r, const struct timeline_id *id, uint64_t incident_ms)
 {
@@ -164,6 +175,8 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
             !ahead_find(job, id, &last, &ret_found->ahead) ||
             !base_find(job, id, expected->slot.base_index, ret_found))
             return false;
+        ret_found->due_ms =
+            prune_due_find(job->repository, &timeline, &ret_found->base, expected->scan_count);
         if (expected->updates_hold)
             hold_store(job->repository, id, expected->incident_ms);
         ret_found->is_complete = (expected->since.first_index == 0 || last.has_since) &&

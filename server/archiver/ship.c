@@ -153,6 +153,8 @@ static void on_scanned(struct repository_job *job, bool ok)
     s->slot_index = slot->index;
     s->ahead_index = s->found.ahead.first_index;
     a->verified_ms = s->found.verified_ms;
+    if (s->found.due_ms > 0 || s->expected.scan_count == 0)
+        a->prune_due_ms = s->found.due_ms;
     base_adopt(a);
     losses_report(a);
     if (s->slot_only.first_index == s->previous.last.index + 1) /* the scan stops at the slot */

@@ -473,6 +473,17 @@ static void check_keys(const struct check *c, const struct health_member *m)
                     "%s encrypts the backup to other keys than yours", m->name);
 }
 
+static void check_pruning(const struct check *c, const Holdfastpb__MemberStatsResponse *leader)
+{
+    enum { UNPRUNED_DAYS_MAX = 7 };
+    uint64_t days = health_statistic(leader, "holdfast_archive_unpruned_seconds") / (DAY_MS / 1000);
+    if (days > UNPRUNED_DAYS_MAX)
+        health_note(
+            c, HEALTH_WARNING,
+            "To save space, schedule `holdfastctl backup prune` (docs/how-to/verify-backups.md).",
+            "the archive has outgrown its retention by %" PRIu64 " days", days);
+}
+
 static void check_backups(const struct check *c)
 {
     const struct health *h = c->health;
@@ -490,6 +501,7 @@ static void check_backups(const struct check *c)
                         "%s has no repository, and cannot archive when it is the leader", m->name);
     for (const struct health_member *m = h->members; m < h->members + h->count; m++)
         check_keys(c, m);
+    check_pruning(c, leader);
     if (!leader)
         health_note(c, HEALTH_UNKNOWN, HEALTH_FIX_QUORUM_FIRST,
                     "the state of the archive could not be read from a leader");

@@ -330,6 +330,8 @@ static const struct metric metrics[] = {
       "Age of the newest base backup in the repository; 0 if there is none." },
     { "holdfast_archive_verification_age_seconds", AGE, AT(archive_verification_age_us),
       "On the leader: time since the backup was last verified successfully." },
+    { "holdfast_archive_unpruned_seconds", GAUGE, AT(archive.unpruned_s),
+      "On the leader: time for which files beyond the retention window have accumulated." },
     { "holdfast_archive_seen_timestamp_seconds", GAUGE, AT(archive_seen_s),
       "On the leader: latest restorable time found by its last scan of the repository." },
     { "holdfast_archive_waiting_bytes", GAUGE, AT(archive.waiting_bytes),

@@ -97,6 +97,14 @@ def test_members_verify_without_decrypting(saved, backup):
     assert len(layout.numbered(backup.root, "verifications")) == 1
 
 
+def test_scheduled_pruning_needs_a_key_that_decrypts(saved, backup):
+    assert "Skipped   these keys cannot decrypt" in backup.ctl("backup", "prune", "--if-permitted", keys=backup.members)
+    assert not list(backup.root.glob("*/*/pruned"))
+    backup.ctl("backup", "prune", "--window=720h")
+    assert "Kept      everything since" in backup.ctl("backup", "prune", "--if-permitted")
+    assert "previous window of 720h" in backup.ctl("backup", "prune", "--window=336h", check=False)
+
+
 def test_diff_accepts_restore_points(saved, backup):
     for name in ("before", "after"):
         holdfastctl(saved.endpoints, "put", name, "x")
@@ -229,8 +237,9 @@ def test_restore_points_and_pruning(saved, backup):
                         "0", "--force")
     assert "Removed    0 files, 0 B; 0 base backups, 1 kept" in output  # the newest is always kept
     note, = layout.numbered(backup.root, "window")
-    assert note.read_text() == "1000\n"
-    assert lasting_files(backup) == sorted([*before, *note.parents[:3], note])
+    assert note.read_text() == "1000 0 0 0\n"
+    pruned, = layout.numbered(backup.root, "pruned")
+    assert lasting_files(backup) == sorted([*before, *note.parents[:3], note, *pruned.parents[:3], pruned])
 
 
 def test_a_later_base_backup_is_verified_against_the_log(saved, backup):

@@ -423,6 +423,9 @@ def test_verify_skips_an_earlier_timeline_only_if_it_was_removed(root):
         supersede(node, root).start().wait_ready()
         wait_until(lambda: len(layout.manifests(root)) == 2, "no second base backup")
         wait_archived(cluster)
+    assert "Earlier   timeline 00000001" in ctl("backup", "check", "--repository", repository)
+    sampled = ctl("backup", "verify", "--days=7", "--window=1ms", "--repository", repository)
+    assert "Omitted   any timelines before 00000002" in sampled and "older history; the next run starts over" in sampled
     earlier, = root.glob("*/00000001-*")
     shutil.rmtree(earlier)
     assert "Skipped   earlier timelines" in ctl("backup", "verify", "--repository", repository)

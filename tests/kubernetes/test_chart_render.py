@@ -107,6 +107,12 @@ def paths_of(values, prefix=""):
             yield from paths_of(value, f"{prefix}{key}.")
 
 
+def test_pruning_is_scheduled_by_default_where_it_is_permitted():
+    backup = {"repository": "s3://b/p", "keysSecret": "keys", "restoreIfEmpty": False, "jobs": {"verify": ""}}
+    jobs = [pod["spec"]["containers"][0] for kind, pod in pod_templates(render({"backup": backup})) if kind == "CronJob"]
+    assert [job["name"] for job in jobs if "--if-permitted" in job["args"]] == ["prune"]
+
+
 def test_every_value_is_rendered_by_some_case():
     defaults = yaml.safe_load(pathlib.Path(CHART, "values.yaml").read_text(encoding="utf-8"))
     defaults["resources"] = defaults["podSecurityContext"] = {}  # passed through

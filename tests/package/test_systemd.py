@@ -205,6 +205,7 @@ def test_the_guides_for_set_up_backups_and_restore(machines):
     first, second, _ = machines
     follow(first, guide("set-up-a-cluster"))
     second.sh("systemctl is-active holdfast-backup@verify.timer; systemctl start holdfast-backup@verify")
+    second.sh("systemctl is-active holdfast-backup@prune.timer; systemctl start holdfast-backup@prune")
     assert first.sh("find /srv/backup -path '*/verifications/*'")
     for machine in machines:
         machine.sh("systemctl stop holdfast; rm -r /var/lib/holdfast/data")

@@ -4,6 +4,7 @@
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/time.h>
 
 #include "backup/format/timelines.h"
 #include "proto/entry.h"
@@ -13,12 +14,18 @@
 
 enum { ENTRIES_MAX = 64, ENTRY_BYTES = 64 };
 
-static void put(struct archive_rig *rig, struct object_path name, uint8_t *bytes, size_t size)
+static void put(struct archive_rig *rig, struct object_path name, uint8_t *bytes, size_t size,
+                uint64_t wall_ms)
 {
+    char path[1024];
+    uint64_t ms = rig->stored_ms > 0 ? rig->stored_ms : wall_ms;
+    const struct timeval time = { (time_t)(ms / 1000), (suseconds_t)(ms % 1000 * 1000) };
     cr_assert_eq(
         repository_put(rig->repository, name.text, REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
         REPOSITORY_OK, "%s", repository_error(rig->repository));
     free(bytes);
+    snprintf(path, sizeof path, "%s/%s", rig->root, name.text);
+    cr_assert_eq(utimes(path, (struct timeval[]){ time, time }), 0);
 }
 
 void archive_rig_begin(struct archive_rig *rig)
@@ -89,7 +96,7 @@ void archive_rig_log(struct archive_rig *rig, size_t count, uint64_t wall_ms)
     }
     cr_assert(segment_pack(NULL, &segment, entries, count, &object, &size));
     rig->checksum = segment.checksum;
-    put(rig, path_segment(&rig->timeline, segment.first_index), object, size);
+    put(rig, path_segment(&rig->timeline, segment.first_index), object, size, wall_ms);
 }
 
 struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
@@ -110,9 +117,9 @@ struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
     snapshot_chunk_finish(chunk, &header, snapshot_chain_start(base.snapshot_id));
     cr_assert(base_rows_pack(NULL, &base, 0, slice_of(chunk, sizeof chunk), &bytes, &size));
     base.file_bytes = size;
-    put(rig, base_file_name(&base, 0), bytes, size);
+    put(rig, base_file_name(&base, 0), bytes, size, wall_ms);
     cr_assert(base_manifest_pack(NULL, &base, &bytes, &size));
-    put(rig, path_base_manifest(&base.timeline, base.pos.index), bytes, size);
+    put(rig, path_base_manifest(&base.timeline, base.pos.index), bytes, size, wall_ms);
     return base;
 }
 

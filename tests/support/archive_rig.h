@@ -19,6 +19,7 @@ struct archive_rig {
     uint64_t checksum;
     uint64_t term;        /* term of new entries; 0 means 1 */
     uint64_t base_term;   /* term of new base backups; 0 means 1 */
+    uint64_t stored_ms;   /* the store's clock; 0: it agrees with each new file's timestamp */
     bool omits_revisions; /* new segments omit their revision, as after an outage */
 };
 

@@ -2,7 +2,7 @@
 {{- $keys := $jobs.keysSecret | default .Values.backup.keysSecret }}
 {{- range $command := list "check" "verify" "drill" "prune" }}
 {{- if and $.Values.backup.repository (get $jobs $command) }}
-{{- if and (ne $command "check") $keys (not $jobs.keysSecret) (not $.Values.backup.restoreIfEmpty) }}
+{{- if and (has $command (list "verify" "drill")) $keys (not $jobs.keysSecret) (not $.Values.backup.restoreIfEmpty) }}
 {{- fail (printf "backup.jobs.%s must decrypt the backup, which the members' keys cannot without restoreIfEmpty: set backup.jobs.keysSecret, or disable the job" $command) }}
 {{- end }}
 {{- with $ }}
@@ -40,6 +40,8 @@ spec:
                 {{- if eq $command "verify" }}
                 - --days=7
                 - --replay
+                {{- else if eq $command "prune" }}
+                - --if-permitted
                 {{- end }}
               {{- with .Values.extraEnv }}
               env:

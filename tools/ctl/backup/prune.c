@@ -15,9 +15,12 @@ static const struct flag weeks_flag =
     FLAG("weeks", FLAG_INT, "12", "number of weekly base backups to keep");
 static const struct flag months_flag =
     FLAG("months", FLAG_INT, "12", "number of monthly base backups to keep");
-static const struct flag force_flag = FLAG("force", FLAG_BOOL, "false", "allow a shorter --window");
-
-#define FIRST_WINDOW_MS ((uint64_t)14 * 24 * 60 * 60 * 1000)
+static const struct flag force_flag =
+    FLAG("force", FLAG_BOOL, "false",
+         "allow a policy that keeps less, and ignore the repository's clock");
+static const struct flag if_permitted_flag =
+    FLAG("if-permitted", FLAG_BOOL, "false",
+         "succeed without pruning if --keys cannot decrypt or deletion is denied");
 
 static bool rules_read(const struct ctl *ctl, struct retention_rules *ret_rules,
                        struct ctl_error *ret_error)
@@ -38,9 +41,27 @@ static bool rules_read(const struct ctl *ctl, struct retention_rules *ret_rules,
     return true;
 }
 
+static void on_progress(void *progress, const char *what, uint64_t bytes, uint64_t total)
+{
+    ctl_progress_show(progress, what, bytes, total);
+}
+
+/* Returns why --if-permitted skips this run, or NULL. */
+static const char *obstacle_find(const struct source *s)
+{
+    if (!ctl_flag_bool(&s->ctl->args, &if_permitted_flag))
+        return NULL;
+    if (s->keys.recipient_count > 0 && s->keys.identity_count == 0)
+        return "these keys cannot decrypt the backup";
+    return !ctl_flag_bool(&s->ctl->args, &dry_run_flag) && prune_is_denied(&s->catalog)
+               ? "these credentials may not delete files"
+               : NULL;
+}
+
 static bool prune(struct source *s, const struct retention_rules *rules,
                   struct prune_result *ret_result, struct ctl_error *ret_error)
 {
+    const struct ctl_args *args = &s->ctl->args;
     struct timeval now;
     if (gettimeofday(&now, NULL) != 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the system clock");
@@ -50,11 +71,18 @@ static bool prune(struct source *s, const struct retention_rules *rules,
         .rules = *rules,
         .now_ms = (uint64_t)now.tv_sec * 1000,
         .is_dry = ctl_flag_bool(&s->ctl->args, &dry_run_flag),
-        .first_window_ms = FIRST_WINDOW_MS,
+        .is_default = { .window = !ctl_flag_is_given(args, &source_window_flag),
+                        .days = !ctl_flag_is_given(args, &days_flag),
+                        .weeks = !ctl_flag_is_given(args, &weeks_flag),
+                        .months = !ctl_flag_is_given(args, &months_flag) },
+        .first_rules = RETENTION_DEFAULT,
+        .progress = on_progress,
+        .owner = &s->progress,
         .is_forced = ctl_flag_bool(&s->ctl->args, &force_flag),
     };
-    return prune_run(&options, ret_result, &s->error) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    bool ok = prune_run(&options, ret_result, &s->error);
+    ctl_progress_end(&s->progress);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
 static void result_print(struct output *o, const struct prune_result *result)
@@ -80,6 +108,11 @@ static void result_print(struct output *o, const struct prune_result *result)
     output_bool(o, "is_held_by_incident", result->is_held);
     if (result->is_held)
         output_line(o, "Held      the window includes an open incident; see `holdfastctl undo`\n");
+    output_bool(o, "has_clock_conflict", result->has_clock_conflict);
+    if (result->has_clock_conflict)
+        output_line(
+            o, "Clock     the repository's file times contradict the backup's, so more is kept;\n"
+               "          if the files were copied and the clocks are right, add --force\n");
     output_line(o, "Kept      everything since %s, and every restore point\n",
                 time_spec_format(result->since_ms, since));
 }
@@ -91,9 +124,14 @@ static enum ctl_exit backup_prune_run(struct ctl *ctl)
     struct retention_rules rules;
     struct prune_result result = { .is_held = false };
     struct output o = output_begin(ctl);
-    bool ok = rules_read(ctl, &rules, &error) && source_open(&s, ctl, &error) &&
-              prune(&s, &rules, &result, &error);
+    bool ok = rules_read(ctl, &rules, &error) && source_open(&s, ctl, &error);
+    const char *obstacle = ok ? obstacle_find(&s) : NULL;
+    ok = ok && (obstacle != NULL || prune(&s, &rules, &result, &error));
     if (ok)
+        output_bool(&o, "is_skipped", obstacle != NULL);
+    if (obstacle != NULL)
+        output_line(&o, "Skipped   %s: prune from another machine\n", obstacle);
+    else if (ok)
         result_print(&o, &result);
     source_close(&s);
     return output_end(&o, ok ? NULL : &error);
@@ -106,11 +144,12 @@ const struct ctl_command ctl_backup_prune_command = {
     .details =
         "Keeps everything needed for point-in-time recovery within --window, the last base\n"
         "backup of each of the most recent --days, --weeks and --months, all restore points,\n"
-        "and always the newest base backup.",
+        "and always the newest base backup. The policy is recorded in the repository, and a\n"
+        "run that omits one of these flags keeps at least what was recorded for it.",
     .examples =
         "holdfastctl backup prune --repository s3://bucket/prefix --keys recovery.key --dry-run",
     .has_json = true,
     .run = backup_prune_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag, &days_flag, &weeks_flag,
-                               &months_flag, &dry_run_flag, &force_flag),
+                               &months_flag, &dry_run_flag, &force_flag, &if_permitted_flag),
 };

@@ -7,10 +7,12 @@
 #include <string.h>
 #include <sys/time.h>
 
+#include "backup/format/meta.h"
 #include "backup/format/verification.h"
 #include "backup/restore/fallback.h"
 #include "backup/restore/snapshot_restore.h"
 #include "backup/restore/trust.h"
+#include "base/number.h"
 #include "rpc/loop/loop.h"
 
 const struct flag source_repository_flag =
@@ -71,6 +73,24 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
 bool source_extend(struct source *s, struct catalog_horizon horizon, struct ctl_error *ret_error)
 {
     return catalog_extend(&s->catalog, horizon) || fail(s, ret_error);
+}
+
+bool source_pruned_window(const struct source *s, uint64_t *window_ms, struct ctl_error *ret_error)
+{
+    enum repository_err err =
+        meta_read(s->repository, &s->catalog.timeline.id, META_WINDOW, window_ms);
+    return err == REPOSITORY_OK || err == REPOSITORY_E_COLD ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
+}
+
+bool source_extend_recent(struct source *s, uint64_t window_ms, uint64_t *ret_old_index,
+                          struct ctl_error *ret_error)
+{
+    uint64_t pruned_ms = 0;
+    return source_pruned_window(s, &pruned_ms, ret_error) &&
+           (verify_horizon_load(&s->catalog, max_u64(window_ms, pruned_ms), source_now_ms(),
+                                ret_old_index) ||
+            fail(s, ret_error));
 }
 
 static void fallback_warn(struct source *s)
@@ -201,6 +221,24 @@ void source_window_print(struct output *o, const struct verify_result *result)
             "          including any shown above; restore to those points with --revision\n",
             time_spec_format(result->ambiguous_from_ms, from),
             time_spec_format(result->ambiguous_to_ms, to));
+}
+
+void source_unchecked_print(const struct source *s, struct output *o,
+                            const struct verify_result *result)
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    const struct catalog *c = &s->catalog;
+    if (c->is_partial)
+        output_line(
+            o, "Omitted   any history before %s; `backup verify` without --days reads it all\n",
+            time_spec_format(c->bases[0].wall_ms, time));
+    if (result->cold_index > 0)
+        output_line(o, "Omitted   files in cold storage, outside the retention window\n");
+    if (result->points_unchecked > 0)
+        output_line(o, "Omitted   the check of %zu old restore points\n", result->points_unchecked);
+    output_time(o, "unchecked_before", c->is_partial ? c->bases[0].wall_ms : 0);
+    output_bool(o, "has_cold_files", result->cold_index > 0);
+    output_uint(o, "restore_points_unchecked", result->points_unchecked);
 }
 
 void source_record_verification(const struct source *s, uint64_t restore_ms)

@@ -58,6 +58,13 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
 /* The catalog begins with only the newest base backup; see catalog_extend. */
 bool source_extend(struct source *s, struct catalog_horizon horizon, struct ctl_error *ret_error)
     MUST_USE;
+/* Extends it for a recurring check (verify_horizon_load), with this window or, if that is longer,
+ * the one that `backup prune` keeps. */
+bool source_extend_recent(struct source *s, uint64_t window_ms, uint64_t *ret_old_index,
+                          struct ctl_error *ret_error) MUST_USE;
+/* Leaves *window_ms unchanged unless `backup prune` has recorded a window that can be read. */
+bool source_pruned_window(const struct source *s, uint64_t *window_ms, struct ctl_error *ret_error)
+    MUST_USE;
 void source_close(struct source *s);
 
 /* Switches to the parent timeline. *ret_index is the last entry that both timelines share.
@@ -84,6 +91,10 @@ void source_plan_warn(const struct source *s, const struct plan *plan);
 /* Adds the recovery window to the JSON, and reports in both formats the range of times that a wrong
  * clock has made ambiguous. */
 void source_window_print(struct output *o, const struct verify_result *result);
+
+/* Reports, in both formats, what a check has left out. */
+void source_unchecked_print(const struct source *s, struct output *o,
+                            const struct verify_result *result);
 
 /* Creates s->scratch as an empty directory, removing the previous one. */
 bool source_scratch_make(struct source *s, struct ctl_error *ret_error) MUST_USE;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "backup/format/restore_point.h"
+#include "backup/format/retention.h"
 #include "backup/format/verification.h"
 #include "backup/restore/verify.h"
 #include "base/number.h"
@@ -22,7 +23,8 @@ static void totals_print(const struct source *s, struct output *o)
     output_line(o, "Cluster   %016" PRIx64 ", timeline %s\n", c->timeline.id.cluster_id,
                 c->timeline.id.name);
     number_format_size(size, base_bytes);
-    output_line(o, "Backups   %zu base backups, %s, oldest from %s\n", c->base_count, size,
+    output_line(o, "Backups   %zu base backups, %s, %s %s\n", c->base_count, size,
+                c->is_partial ? "not counting any before" : "oldest from",
                 time_spec_format(c->bases[0].wall_ms, time));
     number_format_size(size, log_bytes);
     output_line(o, "Log       %zu files, %s\n", c->segment_count, size);
@@ -30,7 +32,7 @@ static void totals_print(const struct source *s, struct output *o)
     output_text(o, "timeline", c->timeline.id.name);
     output_uint(o, "base_backups", c->base_count);
     output_uint(o, "base_backup_bytes", base_bytes);
-    output_time(o, "oldest_base_backup", c->bases[0].wall_ms);
+    output_time(o, "oldest_base_backup", c->is_partial ? 0 : c->bases[0].wall_ms);
     output_time(o, "newest_base_backup", c->bases[c->base_count - 1].wall_ms);
     output_uint(o, "log_files", c->segment_count);
     output_uint(o, "log_bytes", log_bytes);
@@ -48,14 +50,15 @@ static void on_progress(void *owner, uint64_t bytes, uint64_t total)
 }
 
 /* Prints the recovery window, checking for gaps as `backup check` does. */
-static bool restorable_print(struct source *s, struct output *o, size_t *ret_problems,
-                             struct ctl_error *ret_error)
+static bool restorable_print(struct source *s, struct output *o, uint64_t old_index,
+                             size_t *ret_problems, struct ctl_error *ret_error)
 {
     char since[TIME_SPEC_TEXT_BYTES], until[TIME_SPEC_TEXT_BYTES];
     struct verify_result result;
     const struct verify_options options = { .catalog = &s->catalog,
                                             .worker_pool = source_worker_pool(s),
                                             .sample = { .wall_ms = source_now_ms() },
+                                            .old_index = old_index,
                                             .problem = on_problem,
                                             .progress = on_progress,
                                             .owner = o };
@@ -76,6 +79,7 @@ static bool restorable_print(struct source *s, struct output *o, size_t *ret_pro
                     "(run `backup check` for details)\n",
                     time_spec_format(result.until_ms, until));
     source_window_print(o, &result);
+    source_unchecked_print(s, o, &result);
     return true;
 }
 
@@ -88,7 +92,8 @@ static bool verification_print(const struct source *s, struct output *o,
     if (verification_find(s->repository, timeline, &verified_ms) != REPOSITORY_OK ||
         verification_find_drill(s->repository, timeline, &drilled_ms) != REPOSITORY_OK ||
         (drilled_ms > 0 &&
-         verification_read(s->repository, timeline, drilled_ms, &restore_ms) != REPOSITORY_OK))
+         verification_read(s->repository, timeline, drilled_ms, &restore_ms) != REPOSITORY_OK &&
+         !repository_was_cold(s->repository)))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
     output_time(o, "last_verification", verified_ms);
     output_time(o, "last_drill", drilled_ms);
@@ -110,11 +115,11 @@ static bool verification_print(const struct source *s, struct output *o,
 static bool restore_points_print(struct source *s, struct output *o, struct ctl_error *ret_error)
 {
     struct restore_point *restore_points;
-    size_t count;
+    size_t count, cold = 0;
     struct error error;
     char time[TIME_SPEC_TEXT_BYTES];
-    if (restore_points_read(s->repository, &s->catalog.timeline.id, &restore_points, &count,
-                            &error) != FETCH_OK)
+    if (restore_points_read_warm(s->repository, &s->catalog.timeline.id, &restore_points, &count,
+                                 &cold, &error) != FETCH_OK)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
     output_list(o, "restore_points");
     for (size_t i = 0; i < count; i++) {
@@ -128,6 +133,8 @@ static bool restore_points_print(struct source *s, struct output *o, struct ctl_
         output_close(o);
     }
     output_close(o);
+    if (cold > 0)
+        output_line(o, "Named     %zu more restore points are in cold storage\n", cold);
     free(restore_points);
     return true;
 }
@@ -137,13 +144,15 @@ static enum ctl_exit backup_status_run(struct ctl *ctl)
     struct ctl_error error;
     struct source s = { 0 };
     size_t problems = 0;
+    uint64_t old_index = 0;
     struct output o = output_begin(ctl);
-    bool ok = source_open(&s, ctl, &error) && source_extend(&s, CATALOG_ALL, &error);
+    bool ok = source_open(&s, ctl, &error) &&
+              source_extend_recent(&s, RETENTION_DEFAULT.window_ms, &old_index, &error);
     if (ok) {
         totals_print(&s, &o);
         object_lock_print(s.repository, &o);
-        ok = restorable_print(&s, &o, &problems, &error) && verification_print(&s, &o, &error) &&
-             restore_points_print(&s, &o, &error);
+        ok = restorable_print(&s, &o, old_index, &problems, &error) &&
+             verification_print(&s, &o, &error) && restore_points_print(&s, &o, &error);
     }
     if (ok && problems > 0)
         ok = ctl_fail(&error, CTL_EXIT_ERROR, "problems found in the backup: %zu", problems);
@@ -155,7 +164,8 @@ const struct ctl_command ctl_backup_status_command = {
     .name = "backup status",
     .arguments = "--repository <URL>",
     .summary = "Shows a cluster's base backups, recovery window and restore points",
-    .details = "Exits with status 1 if the latest state or a restore point cannot be restored.",
+    .details = "Exits with status 1 if the latest state or a restore point cannot be restored.\n"
+               "Like `backup check`, it covers the retention window and 54 older base backups.",
     .examples = "holdfastctl backup status --repository s3://bucket/prefix --keys recovery.key",
     .has_json = true,
     .run = backup_status_run,

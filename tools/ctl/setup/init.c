@@ -170,6 +170,12 @@ static void steps_print(const struct deployment *d, bool is_new)
                context.text);
     if (is_new)
         printf("\nThen check the cluster:\n    holdfastctl --context %s doctor\n", context.text);
+    if (d->backup.is_given)
+        printf(
+            "\n%s schedule\npruning on another machine: see docs/how-to/verify-backups.md.\n",
+            deployment_count(d, PART_STANDBY) > 0
+                ? "The nodes prune the backup every night if they may delete files. Otherwise,"
+                : "The members cannot decrypt the backup, and so cannot prune it. To save space,");
     if (is_new || d->backup.is_given)
         printf("\nKeep a copy of %s in a safe place outside the cluster. %s\n", d->dir,
                d->backup.url[0] != '\0' ? "Without its keys, nobody can read the backup."

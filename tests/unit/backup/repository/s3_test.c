@@ -286,3 +286,17 @@ Test(repository_s3, response_headers_have_a_size_limit)
     cr_assert_eq(put(), REPOSITORY_E_IO, "%s", repository_error(repository));
     end();
 }
+
+Test(repository_s3, reports_when_an_object_was_stored)
+{
+    static const struct http_step steps[] = {
+        { .expected = { "HEAD /bucket/a/b/x " },
+          .response = "200 OK\r\nLast-Modified: Sun, 09 Sep 2001 01:46:40 GMT" },
+        { .expected = { 0 } },
+    };
+    uint64_t wall_ms;
+    begin(steps);
+    cr_assert_eq(repository_stored_ms(repository, "x", &wall_ms), REPOSITORY_OK);
+    cr_assert_eq(wall_ms, 1000000000000);
+    end();
+}

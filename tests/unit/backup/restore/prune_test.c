@@ -6,6 +6,7 @@
 #include "backup/format/meta.h"
 #include "backup/format/verification.h"
 #include "backup/repository/kind.h"
+#include "backup/restore/merge.h"
 #include "tests/support/archive_rig.h"
 
 #define DAY_MS ((uint64_t)24 * 60 * 60 * 1000)
@@ -218,6 +219,9 @@ Test(prune, an_open_incident_extends_the_window_for_a_limited_time)
     struct prune_result result = prune(DAY_MS, 6 * DAY_MS, true);
     cr_assert(result.is_held);
     cr_assert_eq(result.since_ms, 2 * DAY_MS);
+    cr_assert(prune(DAY_MS, 33 * DAY_MS, true).is_held, "only the pruner's clock has advanced");
+    rig.stored_ms = 33 * DAY_MS;
+    archive_rig_log(&rig, 1, 5 * DAY_MS + 3000);
     cr_assert_eq(prune(DAY_MS, 33 * DAY_MS, true).since_ms, 4 * DAY_MS);
     cr_assert_eq(meta_write(rig.repository, &rig.timeline, META_INCIDENT, 0), REPOSITORY_OK);
     cr_assert_eq(prune(DAY_MS, 6 * DAY_MS, true).since_ms, 4 * DAY_MS);
@@ -226,7 +230,7 @@ Test(prune, an_open_incident_extends_the_window_for_a_limited_time)
 Test(prune, shortening_the_window_requires_force)
 {
     struct prune_options options = { .rules.window_ms = 20 * DAY_MS,
-                                     .first_window_ms = 14 * DAY_MS };
+                                     .first_rules.window_ms = 14 * DAY_MS };
     prune(30 * DAY_MS, 99 * DAY_MS, false);
     cr_assert_not_null(strstr(attempt(options), "previous window of 720h"));
     options.rules.window_ms = DAY_MS;
@@ -341,4 +345,181 @@ Test(prune, a_base_backup_from_a_slow_clock_does_not_shorten_the_window)
     archive_rig_base(&rig, 6 * DAY_MS - 1);
     archive_rig_log(&rig, 10, 7 * DAY_MS);
     cr_assert_eq(prune(DAY_MS, 99 * DAY_MS, true).since_ms, 5 * DAY_MS);
+}
+
+/* ---- bundles ---- */
+
+static void on_progress(void *is_finished, const char *what, uint64_t bytes, uint64_t total)
+{
+    cr_assert_leq(bytes, total);
+    *(bool *)is_finished = strcmp(what, "log") == 0 && bytes == total;
+}
+
+Test(prune, removes_every_copy_of_expired_log)
+{
+    struct error error;
+    bool is_finished = false;
+    struct merge merge = merge_begin(&rig.timeline, 1, 4);
+    for (int i = 0; i < 11; i++) {
+        archive_rig_log(&rig, 10, 6 * DAY_MS);
+        if (rig.index == 171)
+            archive_rig_base(&rig, 6 * DAY_MS);
+    }
+    cr_assert(merge_run(&merge, rig.repository, rig.index, 0, &error), "%s", error.message);
+    cr_assert(strstr(archive_rig_names(&rig, "bundles"),
+                     "1-00000000000000000031.tar 1-00000000000000000151.tar "));
+    cr_assert_str_eq(
+        attempt((struct prune_options){ .progress = on_progress, .owner = &is_finished }), "");
+    expect("bundles", "152-00000000000000000191.tar ");
+    expect("log", "172.seg 182.seg 192.seg 202.seg ");
+    cr_assert(is_finished);
+}
+
+/* ---- unattended runs ---- */
+
+Test(prune, a_wrong_clock_that_the_leader_shares_expires_nothing)
+{
+    rig.stored_ms = 6 * DAY_MS;
+    archive_rig_log(&rig, 1, 900 * DAY_MS);
+    struct prune_result result = prune(14 * DAY_MS, 900 * DAY_MS, false);
+    cr_assert(result.has_clock_conflict);
+    expect("base", BASES);
+}
+
+Test(prune, correcting_a_slow_clock_expires_nothing_that_is_recent)
+{
+    for (uint64_t day = 6; day <= 9; day++) {
+        rig.stored_ms = (90 + day) * DAY_MS;
+        archive_rig_base(&rig, day * DAY_MS);
+        archive_rig_log(&rig, 10, day * DAY_MS);
+    }
+    archive_rig_log(&rig, 1, 99 * DAY_MS);
+    cr_assert_eq(prune(2 * DAY_MS, 99 * DAY_MS, false).since_ms, 7 * DAY_MS);
+}
+
+Test(prune, a_wrong_clock_in_the_store_expires_nothing)
+{
+    rig.stored_ms = 900 * DAY_MS;
+    archive_rig_log(&rig, 1, 6 * DAY_MS);
+    cr_assert_eq(prune(14 * DAY_MS, 900 * DAY_MS, false).bases_removed, 0);
+}
+
+static void days_add(uint64_t first, uint64_t last)
+{
+    for (uint64_t day = first; day <= last; day++) {
+        archive_rig_log(&rig, 10, day * DAY_MS);
+        archive_rig_base(&rig, day * DAY_MS);
+    }
+}
+
+Test(prune, a_superseded_cluster_does_not_expire_its_successors_history)
+{
+    const struct archive_rig superseded = rig;
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 25, .began_ms = 5 * DAY_MS });
+    rig = superseded;
+    days_add(20, 22);
+    cr_assert_eq(prune(DAY_MS, 99 * DAY_MS, false).since_ms, 4 * DAY_MS);
+    expect("log", "22.seg 62.seg 72.seg 82.seg 92.seg 102.seg 112.seg 122.seg ");
+}
+
+static const struct prune_options scheduled = { .is_default = { true, true, true, true } };
+
+Test(prune, the_recorded_policy_binds_other_pruners_and_later_timelines)
+{
+    cr_assert_str_eq(attempt((struct prune_options){ .rules.days = 9 }), "");
+    cr_assert_str_eq(attempt(scheduled), "");
+    cr_assert(strstr(attempt((struct prune_options){ .rules.days = 2 }), "the previous 9;"));
+    expect("base", BASES);
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 101, .began_ms = 6 * DAY_MS });
+    days_add(6, 8);
+    cr_assert_str_eq(attempt(scheduled), "");
+    cr_assert(strstr(archive_rig_names(&rig, "base"), "111/manifest"));
+}
+
+Test(prune, a_planted_policy_expires_nothing)
+{
+    struct prune_options options = scheduled;
+    options.rules.window_ms = 14 * DAY_MS;
+    cr_assert_eq(meta_write(rig.repository, &rig.timeline, META_WINDOW, 0), REPOSITORY_OK);
+    cr_assert_str_eq(attempt(options), "");
+    expect("base", BASES);
+}
+
+static void on_verified(void *round, const char *what, uint64_t bytes, uint64_t total)
+{
+    (void)what, (void)bytes, (void)total;
+    if (*(int *)round == 0)
+        restore_point_add("late", 25);
+    else
+        prune(30 * DAY_MS, 99 * DAY_MS, false);
+}
+
+Test(prune, notices_a_restore_point_or_a_policy_that_arrives_during_the_run)
+{
+    for (int round = 0; round < 2; round++) {
+        const struct prune_options options = { .progress = on_verified, .owner = &round };
+        cr_assert(strstr(attempt(options), "changed meanwhile"));
+        expect("base", BASES);
+    }
+}
+
+/* Runs a whole second pruner between two steps of the first. */
+static void on_step(void *steps_left, const char *what, uint64_t bytes, uint64_t total)
+{
+    (void)bytes, (void)total;
+    if (strcmp(what, "log") != 0 && (*(int *)steps_left)-- == 0)
+        prune(DAY_MS, 99 * DAY_MS, false);
+}
+
+Test(prune, two_pruners_keep_what_one_would)
+{
+    for (int step = 0, left = -1; left < 0; step++) {
+        left = step;
+        restore_point_add("deploy", 25);
+        cr_assert_str_eq(attempt((struct prune_options){
+                             .rules.window_ms = DAY_MS, .progress = on_step, .owner = &left }),
+                         "");
+        expect("base", BASE("21", "00000000000003fd") BASE("61", "0000000000000425")
+                           BASE("81", "0000000000000439"));
+        expect("log", "22.seg 62.seg 72.seg 82.seg 92.seg ");
+        teardown();
+        setup();
+    }
+}
+
+Test(prune, keeps_the_log_of_a_restore_point_whose_manifest_is_unreadable)
+{
+    restore_point_add("deploy", 15);
+    cr_assert_eq(repository_put(rig.repository, path_base_manifest(&rig.timeline, 1).text,
+                                REPOSITORY_REPLACE, slice_of_text("unknown")),
+                 REPOSITORY_OK);
+    prune(0, 99 * DAY_MS, false);
+    expect("log", "1.seg 2.seg 12.seg 82.seg 92.seg ");
+}
+
+static enum repository_err denied_remove(struct repository *r, const char *name)
+{
+    return repository_fail(r, REPOSITORY_E_DENIED, "cannot remove %s", name);
+}
+
+Test(prune, finds_out_whether_it_may_delete)
+{
+    const struct catalog catalog = { .repository = rig.repository, .timeline.id = rig.timeline };
+    cr_assert_not(prune_is_denied(&catalog));
+    locked = repository_file_kind;
+    locked.remove = denied_remove;
+    rig.repository->kind = &locked;
+    cr_assert(prune_is_denied(&catalog));
+}
+
+Test(prune, is_due_after_the_first_window_and_then_after_each_run)
+{
+    const struct timeline_record timeline = { .id = rig.timeline, .began_ms = DAY_MS };
+    prune(30 * DAY_MS, 20 * DAY_MS, true);
+    cr_assert_eq(meta_prune_due_ms(rig.repository, &timeline), 15 * DAY_MS);
+    for (uint64_t day = 20; day <= 40; day += 10) {
+        prune(30 * DAY_MS, day * DAY_MS, false);
+        cr_assert_eq(meta_prune_due_ms(rig.repository, &timeline), (day < 31 ? 31 : day) * DAY_MS);
+    }
+    expect("pruned", "2 3 ");
 }

@@ -388,6 +388,10 @@ Test(health, backups_are_judged_by_the_leader)
     responses[1].backup.behind_ms = DAY_MS;
     leader->behind_ms = 60000;
     expect("backups", HEALTH_OK, "60 s behind");
+    set(0, "holdfast_archive_unpruned_seconds", 8 * 86400);
+    expect("backups", HEALTH_WARNING, "outgrown its retention by 8 days");
+    set(0, "holdfast_archive_unpruned_seconds", 86400);
+    expect("backups", HEALTH_OK, "60 s behind");
     leader->verification_age_ms = 0;
     expect("backups", HEALTH_UNKNOWN, "last verified");
     leader->verification_age_ms = 8 * DAY_MS;
