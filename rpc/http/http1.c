@@ -279,13 +279,13 @@ static void parse(struct http1 *h, struct slice *bytes)
     bool too_long = s->line_bytes > HTTP_HEAD_BYTES_MAX;
     bool is_valid = !too_long && (is_body || line_is_strict(s, chunk)) &&
                     llhttp_execute(&s->parser, (const char *)chunk.data, chunk.size) == HPE_OK;
-    if (!is_valid && !h->conn->ending)
+    if (!is_valid && h->conn->state == CONN_OPEN)
         refuse_bytes(h, too_long);
 }
 
 static bool takes_bytes(const struct http1 *h)
 {
-    return !h->http.request_ended && !h->closing && !h->conn->ending;
+    return !h->http.request_ended && !h->closing && h->conn->state == CONN_OPEN;
 }
 
 size_t http1_recv(struct http1 *h, struct slice bytes)

@@ -130,7 +130,7 @@ static bool response_put(struct http1 *h)
 
 bool http1_pump(struct http1 *h)
 {
-    while (!h->conn->ending && !h->conn->close_when_sent && !conn_out_is_full(h->conn)) {
+    while (h->conn->state == CONN_OPEN && !h->conn->close_when_sent && !conn_out_is_full(h->conn)) {
         if (!response_put(h))
             break;
         if (!h->http.finished)
@@ -142,5 +142,5 @@ bool http1_pump(struct http1 *h)
         else
             conn_resume_input(h->conn);
     }
-    return !h->conn->ending;
+    return h->conn->state == CONN_OPEN;
 }

@@ -155,6 +155,14 @@ struct conn_out {
     size_t capacity;
 };
 
+/* Packed, because testing a byte takes one instruction less than testing an int. */
+enum __attribute__((packed)) conn_state {
+    CONN_OPEN,
+    CONN_CLOSING,  /* on set->dead, but output already in the kernel should be delivered */
+    CONN_DRAINING, /* torn down, but back on set->all until that output is delivered */
+    CONN_ENDED,    /* on set->dead with nothing to deliver, or torn down for good */
+};
+
 struct conn {
     struct conn_set *set;
     struct list link; /* set->all, or set->dead */
@@ -163,6 +171,7 @@ struct conn {
     struct wire_stream stream;
     unsigned kind; /* bits of enum conn_kind */
     enum conn_protocol protocol;
+    enum conn_state state;
     bool established;     /* the handshake is complete */
     bool reading;         /* a receive is in flight */
     bool paused;          /* do not receive */
@@ -170,9 +179,6 @@ struct conn {
     bool sending;         /* a send is in flight: the kernel is using out.data */
     bool close_when_sent; /* close once all output is sent */
     bool half_closed;     /* the client has half-closed and is waiting for the response */
-    bool ending;          /* on set->dead, or already torn down */
-    bool may_drain;       /* closing, but output already in the kernel should be delivered */
-    bool is_draining;     /* closing, but back on set->all until drained */
     uint8_t first_size;
     uint8_t first[CONN_FIRST_BYTES_MAX];
     struct io_remote remote; /* saved at accept, because it is unavailable after a reset */

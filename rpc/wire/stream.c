@@ -7,15 +7,34 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 
+/* These enums are packed, because testing a byte takes one instruction less than testing an int. */
+enum __attribute__((packed)) phase {
+    PHASE_DIALLED,     /* the first wire_recv initiates the handshake */
+    PHASE_NEW,         /* no handshake step has finished */
+    PHASE_HANDSHAKING, /* also after the handshake has failed */
+    PHASE_ESTABLISHED,
+};
+
+enum __attribute__((packed)) job_state {
+    JOB_NONE,
+    JOB_QUEUED, /* the step is waiting in the handshake queue */
+    JOB_RUNNING,
+};
+
+/* The receive on the socket. */
+enum __attribute__((packed)) recv_state {
+    RECV_NONE,
+    RECV_ACTIVE,
+    RECV_CANCELLED, /* but still in flight */
+};
+
 /* The state of a filtered stream. The owner's receive and send are separate from the socket's,
  * because the handshake receives and sends without involving the owner. */
 struct wire_filtered {
     struct wire_stream *stream;
     struct wire_filter *filter;
-    void *state;       /* NULL: the handshake was abandoned */
-    bool is_initiator; /* initiates the handshake, as the dialling side does */
-    bool has_begun;    /* a handshake step has run */
-    bool is_established;
+    void *state; /* NULL: the handshake was abandoned */
+    enum phase phase;
     bool has_ended; /* the peer will send no more */
     int32_t failed; /* -errno once the stream can no longer be used */
 
@@ -23,9 +42,8 @@ struct wire_filtered {
     struct addr_source from;
     struct handshake_step step;
     struct io_job job;
-    bool is_queued;          /* the step is waiting in the queue */
-    bool has_job;            /* the job owns `state` and the next three fields */
-    struct buffer job_input; /* consumed up to job_done_bytes */
+    enum job_state job_state; /* a running job owns `state` and the next three fields */
+    struct buffer job_input;  /* consumed up to job_done_bytes */
     size_t job_done_bytes;
     enum wire_handshake handshake_result;
     atomic_bool is_abandoned; /* shut down: the input is no longer needed */
@@ -39,8 +57,7 @@ struct wire_filtered {
 
     io_recv_fn *recv_fn; /* the owner's callback; NULL: no receive is pending */
     void *recv_owner;
-    bool is_receiving;   /* a receive on the socket is in flight */
-    bool is_cancelled;   /* the socket receive has been cancelled */
+    enum recv_state recv_state;
     bool is_recv_paused; /* do not receive until `backlog` is consumed */
     int32_t recv_ended;  /* result of the socket's last receive */
 
@@ -89,13 +106,14 @@ static struct slice chunk_of(const struct buffer *b, size_t done_bytes)
 
 static bool has_ciphertext(const struct wire_filtered *f)
 {
-    return f->is_established && (f->backlog.size > 0 || f->borrowed.size > 0 || f->has_leftover);
+    return f->phase == PHASE_ESTABLISHED &&
+           (f->backlog.size > 0 || f->borrowed.size > 0 || f->has_leftover);
 }
 
 static void report_memory(struct wire_filtered *f)
 {
     if (f->stream->on_memory)
-        f->stream->on_memory(f->stream, f->has_begun && !f->is_established,
+        f->stream->on_memory(f->stream, f->phase == PHASE_HANDSHAKING,
                              f->backlog.capacity + f->job_input.capacity);
 }
 
@@ -115,9 +133,10 @@ static void input_drop(struct wire_filtered *f)
 static void receive_stop(struct wire_filtered *f)
 {
     f->is_recv_paused = false;
-    if (f->is_receiving && !f->is_cancelled)
-        io_cancel(f->stream->io, f->stream->recv_ref);
-    f->is_cancelled = true;
+    if (f->recv_state != RECV_ACTIVE)
+        return;
+    f->recv_state = RECV_CANCELLED;
+    io_cancel(f->stream->io, f->stream->recv_ref);
 }
 
 /* The filter's pending output is still sent, since it may include an alert with the reason. */
@@ -135,28 +154,34 @@ static int32_t recv_result(const struct wire_filtered *f)
     return f->has_ended ? 0 : f->recv_ended;
 }
 
+/* Whether a pending send can no longer succeed. */
+static bool is_over(const struct wire_filtered *f)
+{
+    return f->recv_state == RECV_NONE && (f->failed != 0 || f->phase != PHASE_ESTABLISHED);
+}
+
 /* Completes the owner's finished operations. The owner may free the stream in the callback of its
  * last operation, so nothing may be accessed after that call. The stream stays valid as long as the
  * other operation is pending. */
 static void complete_pending(struct wire_filtered *f)
 {
-    if (f->is_queued || f->has_job || f->in_dispatch)
+    if (f->job_state != JOB_NONE || f->in_dispatch)
         return;
-    if (f->failed != 0 || f->has_ended || (!f->is_receiving && f->recv_ended != -ECANCELED))
+    if (f->failed != 0 || f->has_ended ||
+        (f->recv_state == RECV_NONE && f->recv_ended != -ECANCELED))
         input_drop(f);
-    bool is_sent = f->failed == 0 && f->is_established && f->plain_done_bytes == f->plain.size &&
-                   f->out.size == 0;
-    bool is_over = !f->is_receiving && (f->failed != 0 || !f->is_established);
-    if (f->send_fn && !f->is_sending && (is_sent || is_over)) {
+    bool is_sent = f->failed == 0 && f->phase == PHASE_ESTABLISHED &&
+                   f->plain_done_bytes == f->plain.size && f->out.size == 0;
+    if (f->send_fn && !f->is_sending && (is_sent || is_over(f))) {
         io_done_fn *fn = f->send_fn;
         bool was_last = !f->recv_fn;
         f->send_fn = NULL;
         int32_t error = f->failed != 0 ? f->failed : -ECANCELED;
         fn(f->send_owner, is_sent ? (int32_t)f->plain.size : error);
-        if (was_last || f->has_job) /* the owner has shut the stream down */
+        if (was_last || f->job_state == JOB_RUNNING) /* the owner has shut the stream down */
             return;
     }
-    if (f->recv_fn && !f->is_receiving && !f->is_recv_paused && !has_ciphertext(f) &&
+    if (f->recv_fn && f->recv_state == RECV_NONE && !f->is_recv_paused && !has_ciphertext(f) &&
         (f->send_fn || !f->is_sending)) {
         io_recv_fn *fn = f->recv_fn;
         f->recv_fn = NULL;
@@ -175,7 +200,8 @@ static bool out_load(struct wire_filtered *f)
     if (!ops->drain(f->state, &f->out))
         return false;
     size_t left = f->plain.size - f->plain_done_bytes;
-    if (f->out.size > 0 || !f->is_established || f->failed != 0 || !f->send_fn || left == 0)
+    if (f->out.size > 0 || f->phase != PHASE_ESTABLISHED || f->failed != 0 || !f->send_fn ||
+        left == 0)
         return true;
     size_t chunk = left < WIRE_CHUNK_BYTES ? left : WIRE_CHUNK_BYTES;
     if (!ops->write(f->state, slice_of(f->plain.data + f->plain_done_bytes, chunk)))
@@ -187,7 +213,7 @@ static bool out_load(struct wire_filtered *f)
 static void send_more(struct wire_filtered *f)
 {
     struct wire_stream *s = f->stream;
-    if (f->is_sending || f->has_job || !f->state)
+    if (f->is_sending || f->job_state == JOB_RUNNING || !f->state)
         return;
     if (!out_load(f)) {
         fail(f, -EPROTO);
@@ -251,7 +277,7 @@ static void backlog_add(struct wire_filtered *f, struct slice bytes)
                    f->backlog_recvs >= WIRE_BACKLOG_RECVS;
     if (!buffer_add(&f->backlog, bytes)) {
         fail(f, -ENOMEM);
-    } else if (is_full && f->is_receiving && !f->is_cancelled) {
+    } else if (is_full && f->recv_state == RECV_ACTIVE) {
         receive_stop(f);
         f->is_recv_paused = true;
     }
@@ -302,12 +328,12 @@ static void take(struct wire_filtered *f, struct slice bytes)
 {
     if (f->failed != 0 || f->has_ended || atomic_load(&f->is_abandoned))
         return;
-    if (f->is_established) {
+    if (f->phase == PHASE_ESTABLISHED) {
         dispatch(f, bytes);
         return;
     }
     backlog_add(f, bytes);
-    if (!f->is_queued && !f->has_job && f->failed == 0)
+    if (f->job_state == JOB_NONE && f->failed == 0)
         handshake_schedule(f);
 }
 
@@ -316,18 +342,17 @@ static void on_raw_recv(void *owner, struct slice bytes, int32_t result);
 static int raw_recv(struct wire_filtered *f)
 {
     int err = socket_recv(f->stream, on_raw_recv, f);
-    f->is_receiving = err == 0;
-    f->is_cancelled = false;
+    f->recv_state = err == 0 ? RECV_ACTIVE : RECV_NONE;
     return err;
 }
 
 /* Resumes a paused receive once the old one has completed and the ciphertext is consumed. */
 static void receive_resume(struct wire_filtered *f)
 {
-    if (!f->is_recv_paused || f->is_receiving)
+    if (!f->is_recv_paused || f->recv_state != RECV_NONE)
         return;
     bool was_paused = f->recv_ended == -ECANCELED;
-    if (was_paused && (f->backlog.size > 0 || f->has_job))
+    if (was_paused && (f->backlog.size > 0 || f->job_state == JOB_RUNNING))
         return;
     f->is_recv_paused = false;
     if (was_paused)
@@ -341,7 +366,7 @@ static void on_raw_recv(void *owner, struct slice bytes, int32_t result)
         take(f, bytes);
         return;
     }
-    f->is_receiving = false;
+    f->recv_state = RECV_NONE;
     f->recv_ended = result;
     receive_resume(f);
     complete_pending(f);
@@ -388,21 +413,20 @@ static void handshake_finish(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
     const struct wire_filter_ops *ops = f->filter->ops;
-    f->has_job = false;
-    f->has_begun = true;
-    f->is_established = f->handshake_result == WIRE_HANDSHAKE_DONE;
+    f->job_state = JOB_NONE;
+    f->phase = f->handshake_result == WIRE_HANDSHAKE_DONE ? PHASE_ESTABLISHED : PHASE_HANDSHAKING;
     if (f->queue)
         handshake_queue_finish(f->queue);
     job_input_return(f);
     report_memory(f);
     if (f->handshake_result != WIRE_HANDSHAKE_PENDING)
-        ops->handshake_done(f->state, f->is_established, f->stream->remote);
+        ops->handshake_done(f->state, f->phase == PHASE_ESTABLISHED, f->stream->remote);
     if (f->handshake_result == WIRE_HANDSHAKE_FAILED ||
-        (f->is_established && ops->watch && !ops->watch(f->state, on_revoked, f)))
+        (f->phase == PHASE_ESTABLISHED && ops->watch && !ops->watch(f->state, on_revoked, f)))
         fail(f, -EPROTO);
     send_more(f);
     bool is_wanted = f->failed == 0 && !atomic_load(&f->is_abandoned);
-    f->has_leftover = is_wanted && f->is_established;
+    f->has_leftover = is_wanted && f->phase == PHASE_ESTABLISHED;
     if (f->has_leftover)
         dispatch(f, slice_of(NULL, 0));
     else if (is_wanted && f->backlog.size > 0)
@@ -414,14 +438,13 @@ static void handshake_finish(struct io_job *job)
 static void job_start(struct wire_filtered *f, void (*run)(struct io_job *job),
                       void (*done)(struct io_job *job))
 {
-    f->has_job = true;
+    f->job_state = JOB_RUNNING;
     io_job_start(f->stream->io, &f->job, IO_POOL_HANDSHAKE, run, done);
 }
 
 static void handshake_start(struct handshake_step *step)
 {
     struct wire_filtered *f = LIST_ENTRY(step, struct wire_filtered, step);
-    f->is_queued = false;
     f->job_input = f->backlog;
     f->job_done_bytes = 0;
     f->backlog = buffer_growable(BUFFER_UNCAPPED);
@@ -430,13 +453,13 @@ static void handshake_start(struct handshake_step *step)
 
 static void handshake_schedule(struct wire_filtered *f)
 {
-    enum handshake_stage stage = f->has_begun ? HANDSHAKE_BEGUN : HANDSHAKE_NEW;
+    enum handshake_stage stage = f->phase == PHASE_HANDSHAKING ? HANDSHAKE_BEGUN : HANDSHAKE_NEW;
     f->step.start = handshake_start;
-    f->is_queued = true;
+    f->job_state = JOB_QUEUED;
     if (!f->queue) {
         handshake_start(&f->step);
     } else if (!handshake_queue_add(f->queue, &f->step, f->from, stage)) {
-        f->is_queued = false;
+        f->job_state = JOB_NONE;
         fail(f, -ENOMEM);
     }
 }
@@ -450,7 +473,7 @@ static void wake_run(struct io_job *job)
 static void wake_done(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
-    f->has_job = false;
+    f->job_state = JOB_NONE;
     complete_pending(f);
 }
 
@@ -473,7 +496,7 @@ bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter 
     f->state = state;
     f->backlog = buffer_growable(BUFFER_UNCAPPED); /* receiving pauses at WIRE_BACKLOG_BYTES */
     f->out = buffer_growable(BUFFER_UNCAPPED);     /* loaded one chunk at a time */
-    f->is_initiator = side == WIRE_DIALLED;
+    f->phase = side == WIRE_DIALLED ? PHASE_DIALLED : PHASE_NEW;
     s->filtered = f;
     return true;
 }
@@ -507,7 +530,7 @@ int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner)
     struct wire_filtered *f = s->filtered;
     if (!f)
         return socket_recv(s, fn, owner);
-    ASSERT(!f->recv_fn && !f->is_receiving);
+    ASSERT(!f->recv_fn && f->recv_state == RECV_NONE);
     if (f->failed != 0)
         return f->failed;
     int err = raw_recv(f);
@@ -515,9 +538,10 @@ int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner)
         return err;
     f->recv_fn = fn;
     f->recv_owner = owner;
-    if (f->is_initiator)
+    if (f->phase == PHASE_DIALLED) {
+        f->phase = PHASE_NEW;
         handshake_schedule(f);
-    f->is_initiator = false;
+    }
     return 0;
 }
 
@@ -556,7 +580,7 @@ void wire_send_cancel(struct wire_stream *s)
 void wire_end(struct wire_stream *s)
 {
     struct wire_filtered *f = s->filtered;
-    if (!f || !f->is_established || f->failed != 0)
+    if (!f || f->phase != PHASE_ESTABLISHED || f->failed != 0)
         return;
     ASSERT(!f->send_fn);
     f->filter->ops->end(f->state);
@@ -571,16 +595,16 @@ void wire_shutdown(struct wire_stream *s)
         return;
     f->is_recv_paused = false;
     input_drop(f);
-    if (f->has_job)
+    if (f->job_state == JOB_RUNNING)
         return;
-    if (f->is_queued)
+    if (f->job_state == JOB_QUEUED)
         handshake_queue_withdraw(&f->step);
-    f->is_queued = false;
-    if (!f->is_established) {
+    f->job_state = JOB_NONE;
+    if (f->phase != PHASE_ESTABLISHED) {
         f->filter->ops->close(f->state);
         f->state = NULL;
     }
-    if (f->recv_fn && !f->is_receiving)
+    if (f->recv_fn && f->recv_state == RECV_NONE)
         job_start(f, wake_run, wake_done);
 }
 
@@ -588,7 +612,7 @@ void wire_close(struct wire_stream *s)
 {
     struct wire_filtered *f = s->filtered;
     if (f) {
-        ASSERT(!f->is_receiving && !f->is_sending && !f->is_queued && !f->has_job);
+        ASSERT(f->recv_state == RECV_NONE && !f->is_sending && f->job_state == JOB_NONE);
         if (f->state)
             f->filter->ops->close(f->state);
         buffer_done(&f->backlog);
@@ -602,13 +626,13 @@ void wire_close(struct wire_stream *s)
 bool wire_is_encrypted(const struct wire_stream *s)
 {
     const struct wire_filtered *f = s->filtered;
-    return f && f->is_established && f->filter->ops->is_encrypted(f->state);
+    return f && f->phase == PHASE_ESTABLISHED && f->filter->ops->is_encrypted(f->state);
 }
 
 const char *wire_filter_error(const struct wire_stream *s)
 {
     const struct wire_filtered *f = s->filtered;
-    if (!f || f->failed != -EPROTO || f->has_job || !f->state)
+    if (!f || f->failed != -EPROTO || f->job_state == JOB_RUNNING || !f->state)
         return NULL;
     const char *why = f->filter->ops->why(f->state);
     return why[0] != '\0' ? why : NULL;
@@ -617,7 +641,7 @@ const char *wire_filter_error(const struct wire_stream *s)
 const char *wire_cert_name(const struct wire_stream *s)
 {
     const struct wire_filtered *f = s->filtered;
-    return f && f->is_established ? f->filter->ops->user(f->state) : NULL;
+    return f && f->phase == PHASE_ESTABLISHED ? f->filter->ops->user(f->state) : NULL;
 }
 
 bool wire_certifies(const struct wire_stream *s, const char *host)
