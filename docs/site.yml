@@ -75,7 +75,6 @@ nav:
       - holdfastd: reference/holdfastd.md
       - holdfastctl: reference/holdfastctl.md
       - holdfast-bench: reference/holdfast-bench.md
-      - holdfast-check: reference/holdfast-check.md
       - C client library: docs/c-library.md
       - Compatibility with etcd: docs/compatibility.md
       - Limits: docs/limits.md

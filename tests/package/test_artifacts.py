@@ -44,6 +44,11 @@ def test_the_tarball_runs_a_cluster_from_any_path_in_an_empty_system(container, 
     container.wait_for("every acknowledged write is on every member")
 
 
+def test_the_package_has_neither_the_demo_nor_the_checker(tmp_path, arch):
+    run(["dpkg-deb", "-x", artifact(f"holdfast_*_{arch}.deb"), tmp_path])
+    assert set(os.listdir(tmp_path / "usr/bin")) == {"holdfastd", "holdfastctl", "holdfast-bench"}
+
+
 def test_a_program_links_against_the_development_package(tmp_path, arch):
     run(["dpkg-deb", "-x", artifact(f"libholdfast-dev_*_{arch}.deb"), tmp_path])
     libdir, = tmp_path.glob("usr/lib/*")

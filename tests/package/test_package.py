@@ -145,7 +145,7 @@ def test_package_depends_on_ca_certificates_for_s3():
 
 def test_manual_pages_are_well_formed():
     pages = glob.glob(f"{BUILD}/{HOST_ARCH}/man/*.1")
-    assert len(pages) == 5
+    assert len(pages) == 3
     for page in pages:
         formatted = run(["man", "--warnings", "-l", page], env={"LC_ALL": "C.UTF-8", "PAGER": "cat"})
         assert formatted.stderr == b""

@@ -51,7 +51,10 @@ def test_build_install_and_run(tmp_path, suite, compiler, flags):
     # As under sudo, the second command has none of the variables, and must not compile again without them.
     installed = system.sh("make install V=1 PREFIX=/usr DESTDIR='/tmp/staged files'")
     assert b" -c " not in installed.stdout
-    demo = system.sh("'/tmp/staged files/usr/bin/holdfast-demo'")
+    assert {program.name for program in (system.root / "tmp/staged files/usr/bin").iterdir()} == {
+        "holdfastd", "holdfastctl", "holdfast-bench"}
+    system.sh(f"make CC={compiler} {flags} WERROR= build/holdfast-demo")
+    demo = system.sh("build/holdfast-demo --server '/tmp/staged files/usr/bin/holdfastd'")
     assert b"every acknowledged write is on every member" in demo.stdout
     assert (system.root / "tmp/staged files/etc/holdfast/holdfast.yaml").exists()
     shutil.rmtree(system.root)

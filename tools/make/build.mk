@@ -5,7 +5,8 @@
 # the command line. The makefiles add to the ALL_ variables instead.
 
 VERSION := 1.0.0-rc.1
-PROGRAMS := holdfastd holdfastctl holdfast-bench holdfast-check holdfast-demo
+# The installed programs. The tarball of a release also has the demo.
+PROGRAMS := holdfastd holdfastctl holdfast-bench
 
 PKG_CONFIG ?= pkg-config
 ifdef LIBFUZZER
@@ -77,8 +78,8 @@ ALL_LDLIBS   := $(LIBRARY_LIBS) -lresolv -lm $(LDLIBS)
 ifdef STATIC
 ALL_CPPFLAGS += -DHOLDFAST_STATIC
 ALL_LDLIBS   := -lcurl $(ALL_LDLIBS)
-$(PROGRAMS:%=$(B)/%): $(B)/obj/tools/release/runtime.o
-$(PROGRAMS:%=$(B)/%): private ALL_LDFLAGS += -static-pie \
+$(PROGRAMS:%=$(B)/%) $(B)/holdfast-demo: $(B)/obj/tools/release/runtime.o
+$(PROGRAMS:%=$(B)/%) $(B)/holdfast-demo: private ALL_LDFLAGS += -static-pie \
 	-Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
 # Profile-guided optimisation (tools/release/train). Only branches are counted, since values include
 # addresses. The seed and the function IDs would otherwise depend on the time and the directory.
@@ -140,7 +141,6 @@ LIB_O    := $(filter-out $(DAEMON_O),$(call objects,base proto raft storage rpc 
 LIB      := $(B)/libholdfast.a
 CTL_O    := $(call objects,tools/ctl)
 BENCH_O  := $(call objects,tools/bench)
-CHECK_O  := $(call objects,tests/check)
 
 $(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h: proto/%.proto
 	@mkdir -p $(@D)
@@ -188,9 +188,6 @@ $(B)/etcdutl: $(B)/holdfastctl
 	$(Q)ln -sf holdfastctl $@
 
 $(B)/holdfast-bench: $(BENCH_O) $(LIB)
-	$(LINK)
-
-$(B)/holdfast-check: $(CHECK_O) $(LIB)
 	$(LINK)
 
 $(B)/holdfast-demo: $(call objects,examples/demo) $(LIB)

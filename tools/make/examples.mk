@@ -4,11 +4,11 @@
 
 demo: ## run three members, and kill the leader under load
 	@tools/make/deps install build
-	+@$(BUILD) binaries
+	+@$(BUILD) binaries $(B)/holdfast-demo
 	@$(B)/holdfast-demo
 
 cluster: have-build ## run three members on loopback until Ctrl-C
-	+@$(BUILD) binaries
+	+@$(BUILD) binaries $(B)/holdfast-demo
 	@$(B)/holdfast-demo --cluster
 
 certs: all ## create certificates for trying TLS locally, in build/certs

@@ -64,7 +64,7 @@ train: build/$(HOST_ARCH)/sysroot/components.json
 
 # Not phony, because make does not apply pattern rules to phony targets.
 static-%: build/%/sysroot/components.json
-	+@$(BUILD_STATIC) binaries library-bin manuals
+	+@$(BUILD_STATIC) binaries library-bin manuals build/$*/holdfast-demo
 
 static-$(HOST_ARCH): train
 static-$(filter-out $(HOST_ARCH),amd64 arm64): static-$(HOST_ARCH)

@@ -52,6 +52,7 @@ support = $(call objects,$(patsubst %,tests/support/%.c,$(1)))
 without_main = $(filter-out %/main.o,$(1))
 
 SUPPORT_O := $(call objects,tests/support)
+CHECK_O   := $(call objects,tests/check)
 SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O) $(CTL_O))
 # The simulator intercepts LMDB's commits and directory operations (tests/sim/disk.c), so that those
 # of a crashed process have no effect, and one blocking use of the network (tests/sim/host.c).
@@ -131,6 +132,9 @@ $(B)/tests/faultfs/faultfs: private ALL_LDLIBS := -lfuse3
 $(B)/tests/faultfs/faultfs: $(call objects,tests/faultfs)
 	$(LINK)
 
+$(B)/holdfast-check: $(CHECK_O) $(LIB)
+	$(LINK)
+
 $(B)/tests/e2e/writers: $(call objects,tests/e2e/writers.c) $(LIB)
 	$(LINK)
 
@@ -159,7 +163,7 @@ sim-bin: $(B)/holdfast-sim
 crash-bin: $(B)/tests/crash/crash_images
 fuzz-bin: $(B)/tests/fuzz/fuzz
 e2e-bin: binaries library-bin $(NEXT) $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
-	$(addprefix $(B)/jepsen/,wire load clock.so gate.so)
+	$(B)/holdfast-check $(B)/holdfast-demo $(addprefix $(B)/jepsen/,wire load clock.so gate.so)
 
 ##@ One layer, one suite or one test
 
@@ -183,7 +187,7 @@ sim: NODES   := 3
 sim: PROFILE := default
 sim: SECONDS :=
 sim: ## one simulator run: SEED=1 NODES=3 PROFILE=default; TRACE=1 prints its events
-	+@$(BUILD) sim-bin
+	+@$(BUILD) sim-bin $(if $(HISTORY),$(B)/holdfast-check)
 	@$(B)/holdfast-sim --seed $(SEED) --nodes $(NODES) --profile $(PROFILE) \
 		$(if $(SECONDS),--seconds $(SECONDS)) $(if $(RATE),--fault-rate $(RATE)) \
 		$(if $(THINK),--think-ms $(THINK)) $(if $(MAJORITY),--majority) \

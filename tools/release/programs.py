@@ -7,6 +7,8 @@ import urllib.parse
 
 from archive import TIMESTAMP, output
 
+INSTALLED = ("holdfastd", "holdfastctl", "holdfast-bench")  # by deploy/install
+DEMO = "holdfast-demo"  # only in the tarball
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 # The vendor and product under which the National Vulnerability Database lists a library, where we know them.
 CPES = {"curl": "haxx:libcurl", "glibc": "gnu:glibc", "libyaml": "pyyaml:libyaml", "llhttp": "llhttp:llhttp",
@@ -46,8 +48,8 @@ class Programs:
 
     def install_symbols(self, root):
         """Stores the debugging information by build ID, as gdb expects it in /usr/lib/debug."""
-        for page in (self.build / "man").iterdir():
-            program = self.build / page.stem
+        for name in (*INSTALLED, DEMO):
+            program = self.build / name
             build_id = re.search(r"Build ID: (\w+)", output("readelf", "-n", program).decode())[1]
             target = root / f".build-id/{build_id[:2]}/{build_id[2:]}.debug"
             target.parent.mkdir(parents=True, exist_ok=True)

@@ -178,7 +178,8 @@ bool deployment_add(struct deployment *d, enum part_role role, const char *spec)
         if (strcmp(d->parts[i].peer_url, part.peer_url) == 0)
             return error_set(d->error,
                              "%s and %s have the same host, but each needs a machine of its own; "
-                             "to try a cluster on one, run `holdfast-demo --cluster`",
+                             "to try a cluster on one, run `holdfast-demo --cluster` from the "
+                             "release tarball",
                              d->parts[i].name, part.name);
     return part_insert(d, &part);
 }
