@@ -12,7 +12,6 @@
 #include "rpc/wire/tls.h"
 
 enum { BACKOFF_MS_MIN = 10, BACKOFF_MS_MAX = 250 };
-enum { RESPONSE_DEPTH_MAX = 32 }; /* protobuf-c recurses, and transactions can be nested */
 
 struct endpoint {
     char given[CLIENT_ENDPOINT_BYTES_MAX];
@@ -390,10 +389,10 @@ static bool client_call_packed(struct client *c, const struct client_method *met
     return false;
 }
 
-/* Packs the request, makes the call, and unpacks the response. */
-static bool client_call_once(struct client *c, const struct client_method *method,
-                             const ProtobufCMessage *request, ProtobufCMessage **ret_response,
-                             struct client_error *ret_error)
+/* Packs the request and makes the call. */
+static bool client_exchange_once(struct client *c, const struct client_method *method,
+                                 const ProtobufCMessage *request, struct slice *ret_response,
+                                 struct client_error *ret_error)
 {
     size_t size = protobuf_c_message_get_packed_size(request);
     uint8_t *packed = malloc(size + 1);
@@ -410,13 +409,23 @@ static bool client_call_once(struct client *c, const struct client_method *metho
         ret_error->is_unsent = !result.reached_server;
         return false;
     }
+    *ret_response = result.message;
+    return true;
+}
+
+void client_error_malformed(struct client_error *ret_error, const struct client_method *method)
+{
+    status_set(ret_error, GRPC_INTERNAL, "the server's response is not a ", method->response->name);
+}
+
+static bool response_unpack(const struct client_method *method, struct slice bytes,
+                            ProtobufCMessage **ret_response, struct client_error *ret_error)
+{
     ProtobufCMessage *response = NULL;
-    if (pb_depth_is_within(method->response, result.message, RESPONSE_DEPTH_MAX))
-        response = protobuf_c_message_unpack(method->response, NULL, result.message.size,
-                                             result.message.data);
+    if (pb_depth_is_within(method->response, bytes, CLIENT_RESPONSE_DEPTH_MAX))
+        response = protobuf_c_message_unpack(method->response, NULL, bytes.size, bytes.data);
     if (response == NULL) {
-        status_set(ret_error, GRPC_INTERNAL, "the server's response is not a ",
-                   method->response->name);
+        client_error_malformed(ret_error, method);
         return false;
     }
     if (ret_response)
@@ -430,11 +439,13 @@ bool client_renew_token(struct client *c, struct client_error *ret_error)
 {
     Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
+    struct slice bytes;
     request.name = (char *)(uintptr_t)c->user;
     request.password = (char *)(uintptr_t)c->password;
     free(c->token);
     c->token = NULL;
-    if (!client_call_once(c, &client_auth_authenticate, &request.base, &response, ret_error))
+    if (!client_exchange_once(c, &client_auth_authenticate, &request.base, &bytes, ret_error) ||
+        !response_unpack(&client_auth_authenticate, bytes, &response, ret_error))
         return false;
     c->token = strdup(((const Etcdserverpb__AuthenticateResponse *)response)->token);
     protobuf_c_message_free_unpacked(response, NULL);
@@ -473,14 +484,23 @@ bool client_needs_login(const struct client *c, const char *error)
                                strstr(error, "etcdserver: user name is empty") != NULL);
 }
 
+bool client_exchange(struct client *c, const struct client_method *method,
+                     const ProtobufCMessage *request, struct slice *ret_response,
+                     struct client_error *ret_error)
+{
+    if (client_exchange_once(c, method, request, ret_response, ret_error))
+        return true;
+    return client_needs_login(c, ret_error->message) && client_renew_token(c, ret_error) &&
+           client_exchange_once(c, method, request, ret_response, ret_error);
+}
+
 bool client_call(struct client *c, const struct client_method *method,
                  const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                  struct client_error *ret_error)
 {
-    if (client_call_once(c, method, request, ret_response, ret_error))
-        return true;
-    return client_needs_login(c, ret_error->message) && client_renew_token(c, ret_error) &&
-           client_call_once(c, method, request, ret_response, ret_error);
+    struct slice bytes;
+    return client_exchange(c, method, request, &bytes, ret_error) &&
+           response_unpack(method, bytes, ret_response, ret_error);
 }
 
 bool client_detach_connection(struct client *c, struct client_h2 **ret_h2, const char **ret_token,

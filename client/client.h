@@ -7,8 +7,8 @@
  * The first round passes over members that have no leader.
  * Connection attempts overlap, so a frozen endpoint does not cost the whole dial timeout (dial.h).
  *
- * Owner:    the client copies its endpoints. A response belongs to the caller, who frees it with
- *           protobuf_c_message_free_unpacked(response, NULL).
+ * Owner:    the client copies its endpoints. The caller frees a response of client_call with
+ *           protobuf_c_message_free_unpacked(response, NULL); one of client_ask is in its arena.
  * Lifetime: from client_open to client_close. A failed call leaves the client usable.
  * Thread:   one at a time; each thread opens its own client.
  * Bounds:   endpoint_count <= CLIENT_ENDPOINT_COUNT_MAX. A response larger than receive_bytes_max
@@ -23,6 +23,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/arena.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "client/methods.h"
@@ -90,6 +91,12 @@ bool client_renew_token(struct client *c, struct client_error *ret_error) MUST_U
  * is NULL, the response is discarded. */
 bool client_call(struct client *c, const struct client_method *method,
                  const ProtobufCMessage *request, ProtobufCMessage **ret_response,
+                 struct client_error *ret_error) MUST_USE;
+
+/* Like client_call, but returns the response, which is unpacked into the arena, or NULL on failure.
+ * A response that does not fit fails the call with RESOURCE_EXHAUSTED. */
+void *client_ask(struct client *c, const struct client_method *method,
+                 const ProtobufCMessage *request, struct arena *arena,
                  struct client_error *ret_error) MUST_USE;
 
 /* Makes the next call or stream start at the next endpoint, because this one did not serve. */

@@ -5,17 +5,23 @@
 
 #include "base/buffer.h"
 #include "base/number.h"
+#include "client/client.h"
 #include "proto/pb_value.h"
 #include "rpc.pb-c.h"
-#include "server/daemon/discovery_client.h"
 #include "state/members/membership.h"
 
-enum { KEY_BYTES_MAX = OPTIONS_DISCOVERY_TOKEN_BYTES_MAX + 64 };
+enum {
+    KEY_BYTES_MAX = OPTIONS_DISCOVERY_TOKEN_BYTES_MAX + 64,
+    RESPONSE_BYTES_MAX = 1 << 20,
+    ARENA_BYTES_MAX = 16 * RESPONSE_BYTES_MAX,
+};
 
 /* One attempt, on one endpoint. */
 struct lookup {
     const struct options *options;
-    struct discovery_client client;
+    struct client *client;
+    struct arena arena; /* for the responses */
+    bool is_rejected;   /* the failure was caused by the configuration, so retrying is pointless */
     bool may_register;
     uint64_t member_id;
     /* What the service has. */
@@ -44,6 +50,48 @@ static struct key own_key(const struct lookup *l)
     return key_of(l, suffix);
 }
 
+/* INVALID_ARGUMENT includes a wrong password, a malformed endpoint and an unreadable certificate.
+ */
+static bool call_failed(struct lookup *l, const struct client_error *why, struct error *error)
+{
+    l->is_rejected = why->code == GRPC_INVALID_ARGUMENT || why->code == GRPC_PERMISSION_DENIED;
+    return error_set(error, "%s", why->message);
+}
+
+static bool service_connect(struct lookup *l, const char *endpoint, struct error *error)
+{
+    const struct options_discovery *flags = &l->options->discovery;
+    const struct client_options options = {
+        .endpoints = &endpoint,
+        .endpoint_count = 1,
+        .tls = { .ca_file = flags->ca_file,
+                 .cert_file = flags->cert_file,
+                 .key_file = flags->key_file,
+                 .skips_verify = flags->skips_verify,
+                 .is_default = !flags->is_insecure || flags->skips_verify },
+        .dial_timeout_ms = (uint32_t)flags->dial_timeout_ms,
+        .call_timeout_ms =
+            (uint32_t)min_u64(flags->dial_timeout_ms + flags->request_timeout_ms, UINT32_MAX),
+        .receive_bytes_max = RESPONSE_BYTES_MAX,
+        .tries_once = true,
+    };
+    struct client_error why;
+    bool ok =
+        client_open(&l->client, &options, &why) &&
+        (flags->user[0] == '\0' || client_login(l->client, flags->user, flags->password, &why));
+    return ok || call_failed(l, &why, error);
+}
+
+static const void *service_ask(struct lookup *l, const struct client_method *method,
+                               const ProtobufCMessage *request, struct error *error)
+{
+    struct client_error why;
+    const void *response = client_ask(l->client, method, request, &l->arena, &why);
+    if (!response)
+        call_failed(l, &why, error);
+    return response;
+}
+
 /* Returns the keys in the order of their creation. `end` is "" for a single key. */
 static const Etcdserverpb__RangeResponse *range(struct lookup *l, const char *key, const char *end,
                                                 struct error *error)
@@ -53,9 +101,7 @@ static const Etcdserverpb__RangeResponse *range(struct lookup *l, const char *ke
     request.range_end = pb_of_text(end);
     request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
     request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
-    return (Etcdserverpb__RangeResponse *)discovery_client_call(
-        &l->client, "/etcdserverpb.KV/Range", &request.base,
-        &etcdserverpb__range_response__descriptor, error);
+    return service_ask(l, &client_kv_range, &request.base, error);
 }
 
 static bool size_read(struct lookup *l, struct error *error)
@@ -67,7 +113,7 @@ static bool size_read(struct lookup *l, struct error *error)
     if (!found)
         return false;
     if (found->n_kvs == 0) {
-        l->client.is_rejected = true;
+        l->is_rejected = true;
         return error_set(error, "discovery: size key not found: put the number of members at %s",
                          key.text);
     }
@@ -75,7 +121,7 @@ static bool size_read(struct lookup *l, struct error *error)
     snprintf(text, sizeof text, "%.*s", (int)value.len, value.len > 0 ? (char *)value.data : "");
     if (number_parse_uint(text, 10, &l->size, &why) && l->size > 0 && l->size <= RAFT_MEMBERS_MAX)
         return true;
-    l->client.is_rejected = true;
+    l->is_rejected = true;
     return error_set(error, "discovery: size key is bad: %s must be a number from 1 to %d",
                      key.text, (int)RAFT_MEMBERS_MAX);
 }
@@ -97,7 +143,7 @@ static bool members_read(struct lookup *l, struct error *error)
         buffer_add_format(&l->cluster, "%s%.*s", l->count++ > 0 ? "," : "", (int)value.size,
                           (const char *)value.data);
     }
-    l->client.is_rejected = l->cluster.has_overflowed;
+    l->is_rejected = l->cluster.has_overflowed;
     return !l->cluster.has_overflowed || error_set(error, "the list of members is too long");
 }
 
@@ -108,18 +154,21 @@ static bool own_put(struct lookup *l, struct error *error)
     Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
     request.key = pb_of_text(key.text);
     request.value = pb_of_text(l->options->initial_cluster);
-    return discovery_client_call(&l->client, "/etcdserverpb.KV/Put", &request.base,
-                                 &etcdserverpb__put_response__descriptor, error);
+    return service_ask(l, &client_kv_put, &request.base, error);
 }
 
 static bool endpoint_ask(struct lookup *l, const char *endpoint, struct error *error)
 {
-    bool ok = discovery_client_open(&l->client, &l->options->discovery, endpoint, error) &&
-              size_read(l, error) && members_read(l, error);
+    arena_init(&l->arena, ARENA_BYTES_MAX);
+    bool ok = service_connect(l, endpoint, error) && size_read(l, error) && members_read(l, error);
     if (ok && l->may_register && !l->has_own && l->count < l->size)
         ok = own_put(l, error) && members_read(l, error);
-    discovery_client_close(&l->client);
-    return ok || error_wrap(error, "--discovery-endpoints: %.300s", endpoint);
+    client_close(l->client);
+    l->client = NULL;
+    arena_done(&l->arena);
+    if (!ok && !strstr(error->message, endpoint)) /* connection errors name it already */
+        error_wrap(error, "%.300s", endpoint);
+    return ok || error_wrap(error, "--discovery-endpoints");
 }
 
 static bool own_id_read(struct lookup *l, struct error *error)
@@ -140,7 +189,7 @@ static bool lookup_run(struct lookup *l, bool *ret_can_retry, struct error *erro
     *ret_can_retry = own_id_read(l, error);
     for (size_t i = 0; i < endpoints->count && !ok && *ret_can_retry; i++) {
         ok = endpoint_ask(l, endpoints->texts[i], error);
-        *ret_can_retry = !l->client.is_rejected;
+        *ret_can_retry = !l->is_rejected;
     }
     if (!ok)
         return false;

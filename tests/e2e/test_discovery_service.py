@@ -80,7 +80,7 @@ def test_the_service_may_require_mtls_and_a_password(tmp_path):
             holdfastctl(service.nodes[0].client_url, "--cacert", ca.cert, "--cert", cert, "--key", key, *words)
         with discovering(1, service.endpoints, "--discovery-cert", cert, "--discovery-key", key) as cluster:
             node, = cluster.nodes
-            node.start().wait_for("SSL certificate problem").stop()
+            node.start().wait_for("TLS handshake: unable to get local issuer certificate").stop()
             node.flags += ["--discovery-cacert", ca.cert, "--discovery-user", "root:wrong"]
             assert "authentication failed" in refusal(node)
             config = tmp_path / "config.yaml"

@@ -144,6 +144,25 @@ def test_a_target_that_is_not_a_copy_is_refused(old):
         assert keys(new.endpoint) == before and keys(new.endpoint, 2)[1]
 
 
+def put_in_one_revision(node, numbers):
+    puts = "".join(f"put k{number:04} v\n" for number in numbers)
+    holdfastctl(node.endpoint, "txn", stdin=f"\n{puts}\n\n".encode())
+
+
+@pytest.mark.parametrize("source_step, target_step", [(1, 2), (2, 1)])
+def test_the_comparison_skips_no_key_if_the_pages_end_at_different_keys(source_step, target_step):
+    """The clusters differ in every other key around the end of the first page, which has 500."""
+    flags = ["--max-txn-ops", "1000"]
+    with Cluster(1, flags) as source, Cluster(1, flags) as target:
+        for cluster, step in (source, source_step), (target, target_step):
+            put_in_one_revision(cluster.start().nodes[0], [*range(490), *range(490, 520, step), *range(520, 600)])
+        result = holdfastctl(target.endpoints, "migrate", "--from", source.endpoints, check=False)
+        found = [line.split()[4] for line in result.stdout.decode().splitlines() if line.startswith("DIFFERENT")]
+        expected = [f"k{number:04}" for number in range(491, 520, 2)]
+        # On a slow machine, the first page uses up the time of the comparison.
+        assert result.returncode == 1 and found in (expected, expected[:5])
+
+
 def read_until(stream, text):
     for line in stream:
         if text in line:

@@ -60,7 +60,7 @@ SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir -Wl,--
 # Code outside struct io gets its random numbers from the seed too (tests/sim/sim.c).
 SIM_WRAP  += -Wl,--wrap=getrandom
 # It also runs holdfastctl, on its own network and clock (tests/sim/operator/tool.h).
-SIM_WRAP  += $(addprefix -Xlinker --wrap=,client_open client_close client_call client_endpoint \
+SIM_WRAP  += $(addprefix -Xlinker --wrap=,client_open client_close client_ask client_endpoint \
 	repository_open clock_gettime nanosleep pthread_create)
 # These link a stand-in for the next release into a program (tests/support/next_release.h).
 NEXT_WRAP := -Wl,--wrap=machine_level_max -Wl,--wrap=machine_level_needed

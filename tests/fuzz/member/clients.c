@@ -394,7 +394,7 @@ static struct slice request_build(const struct client *c, const struct api_metho
     return method->json_path ? json_encode(method->request, message) : message;
 }
 
-void client_call(struct client *c, const struct api_method *method, struct recipe *r)
+void client_begin(struct client *c, const struct api_method *method, struct recipe *r)
 {
     struct slice request = request_build(c, method, r);
     bool has_length =

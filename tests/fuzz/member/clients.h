@@ -35,7 +35,7 @@ const struct api_method *client_method_find(const char *suffix);
 
 /* ---- steps: each reads its operands from the recipe, without running a turn ---- */
 
-void client_call(struct client *c, const struct api_method *method, struct recipe *r);
+void client_begin(struct client *c, const struct api_method *method, struct recipe *r);
 void client_more(struct client *c, struct recipe *r);   /* sends another request on the last call */
 void client_end(struct client *c, struct recipe *r);    /* half-closes the last call */
 void client_cancel(struct client *c, struct recipe *r); /* cancels a recent call */

@@ -110,9 +110,9 @@ static int stats_request(void)
 {
     static const uint8_t id[] = { 0, LEARNER_ID }; /* a recipe that sets the first field */
     int fd = learner_connection();
-    client_call(client_of(client_number(PRINCIPAL_ROOT, PROTOCOL_JSON)),
-                client_method_find("/MemberStats"),
-                &(struct recipe){ .bytes = { slice_of(id, sizeof id) } });
+    client_begin(client_of(client_number(PRINCIPAL_ROOT, PROTOCOL_JSON)),
+                 client_method_find("/MemberStats"),
+                 &(struct recipe){ .bytes = { slice_of(id, sizeof id) } });
     harness_settle();
     return fd;
 }

@@ -65,7 +65,7 @@ static void member_run_after(uint8_t head)
 
 static void call(struct client *c, struct recipe *r)
 {
-    client_call(c, step_method(fuzz_u16(&r->bytes)), r);
+    client_begin(c, step_method(fuzz_u16(&r->bytes)), r);
 }
 
 /* Calls the methods in reverse order, so that root disables authentication last. */
@@ -75,7 +75,7 @@ static void call_each(struct client *c, struct recipe *r)
     const struct api_method *methods = service_methods(&count);
     while (count > 0 && step_may_begin()) {
         struct recipe copy = *r;
-        client_call(c, &methods[--count], &copy);
+        client_begin(c, &methods[--count], &copy);
         member_run_after(0);
     }
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "client/client.h"
+#include "proto/pb_arena.h"
 #include "tests/sim/fake_repository.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
@@ -103,8 +104,8 @@ bool __wrap_client_open(struct connection **ret_connection, const struct client_
                         struct client_error *ret_error);
 void __wrap_client_close(struct connection *c);
 const char *__wrap_client_endpoint(const struct connection *c);
-bool __wrap_client_call(struct connection *c, const struct client_method *method,
-                        const ProtobufCMessage *request, ProtobufCMessage **ret_response,
+void *__wrap_client_ask(struct connection *c, const struct client_method *method,
+                        const ProtobufCMessage *request, struct arena *arena,
                         struct client_error *ret_error);
 enum repository_err __wrap_repository_open(struct repository **ret_repository, const char *url,
                                            struct error *error);
@@ -141,8 +142,8 @@ static uint32_t node_of(const char *endpoint)
 }
 
 /* Retries as client/client.h describes. */
-bool __wrap_client_call(struct connection *c, const struct client_method *method,
-                        const ProtobufCMessage *request, ProtobufCMessage **ret_response,
+void *__wrap_client_ask(struct connection *c, const struct client_method *method,
+                        const ProtobufCMessage *request, struct arena *arena,
                         struct client_error *ret_error)
 {
     uint64_t end_us = now_us() + (uint64_t)c->timeout_ms * 1000;
@@ -156,25 +157,23 @@ bool __wrap_client_call(struct connection *c, const struct client_method *method
         while (!op->is_done && now_us() < end_us && !is_killed())
             wait_ms(POLL_MS);
         ret_error->is_unsent &= op->is_done && call->outcome == SIM_NOT_SENT;
-        if (op->response.is_ok && ret_response)
-            *ret_response = protobuf_c_message_unpack(method->response, NULL, call->response.size,
-                                                      call->response.data);
         if (op->response.is_ok)
-            return true;
+            return pb_arena_unpack(arena, method->response,
+                                   slice_of(call->response.data, call->response.size));
         if (op->is_done && call->outcome == SIM_RESPONDED) {
             ret_error->code = call->status;
             snprintf(ret_error->message, sizeof ret_error->message, "%s", call->text);
         }
         if (op->is_done && call->status != GRPC_UNAVAILABLE && call->outcome == SIM_RESPONDED)
-            return false;
+            return NULL;
         c->current = (c->current + 1) % c->count;
         if (!method->reads_only && !ret_error->is_unsent)
-            return false;
+            return NULL;
         wait_ms(RETRY_MS);
     }
     if (is_killed())
         wait_ms(c->timeout_ms);
-    return false;
+    return NULL;
 }
 
 enum repository_err __wrap_repository_open(struct repository **ret_repository, const char *url,

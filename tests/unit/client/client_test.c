@@ -257,6 +257,34 @@ Test(client, a_malformed_response_is_an_error)
     server_stop(&s);
 }
 
+Test(client, a_response_is_unpacked_into_an_arena_if_it_is_valid_and_fits)
+{
+    static const struct {
+        enum behavior behavior;
+        size_t arena_bytes;
+        enum grpc_status code;
+    } rows[] = {
+        { SENDS_OK, 4096, GRPC_OK },
+        { SENDS_OK, 8, GRPC_RESOURCE_EXHAUSTED },
+        { SENDS_MALFORMED, 4096, GRPC_INTERNAL },
+    };
+    const Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct server s;
+        struct arena arena;
+        struct client_error error;
+        arena_init(&arena, rows[i].arena_bytes);
+        server_start(&s, rows[i].behavior, NULL);
+        struct client *c = open_client(s.endpoint, NULL, LONG_MS);
+        const ProtobufCMessage *r = client_ask(c, &client_kv_put, &request.base, &arena, &error);
+        client_close(c);
+        server_stop(&s);
+        cr_assert_eq(r ? GRPC_OK : error.code, rows[i].code, "row %zu", i);
+        cr_assert(r ? r->descriptor == client_kv_put.response : !error.is_unsent);
+        arena_done(&arena);
+    }
+}
+
 Test(client, a_read_fails_over_to_the_next_endpoint)
 {
     static const enum behavior bad[] = { CLOSES, SENDS_GARBAGE, REFUSES, SENDS_ERROR };

@@ -29,10 +29,11 @@ static void program_find(char path[PATH_MAX])
 /* Sends a linearizable request, which succeeds only once the cluster is serving. */
 static bool is_serving(const struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     request.linearizable = true;
-    return ctl_call(ctl, &client_cluster_member_list, &request.base, NULL, &error);
+    return ctl_call(ctl, &client_cluster_member_list, &request.base, &arena, &error);
 }
 
 /* The server must not outlive this command. */

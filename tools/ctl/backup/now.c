@@ -45,17 +45,17 @@ static bool response_read(struct wait *w, const Holdfastpb__BaseBackupResponse *
 /* Returns false if waiting cannot help. */
 static bool leader_poll(struct wait *w, struct ctl_error *ret_error)
 {
-    ProtobufCMessage *response;
+    CTL_ARENA(arena);
     struct client_error why;
-    if (!client_call(w->client, &client_base_backup, &w->request.base, &response, &why)) {
+    const Holdfastpb__BaseBackupResponse *response =
+        client_ask(w->client, &client_base_backup, &w->request.base, &arena, &why);
+    if (!response) {
         ctl_error_of_call(&why, ret_error);
         w->obstacle = ret_error->cause;
         return w->request.term != 0 &&
                (why.code == GRPC_UNAVAILABLE || why.code == GRPC_DEADLINE_EXCEEDED);
     }
-    bool ok = response_read(w, (const Holdfastpb__BaseBackupResponse *)response, ret_error);
-    protobuf_c_message_free_unpacked(response, NULL);
-    return ok;
+    return response_read(w, response, ret_error);
 }
 
 static bool base_await(struct wait *w, uint64_t timeout_ms, struct ctl_error *ret_error)

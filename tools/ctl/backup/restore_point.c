@@ -23,12 +23,12 @@ enum { POLL_MS = 200 };
 static bool position_fetch(const struct source *s, struct restore_point *restore_point,
                            struct lineage *ret_origin, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
-    ProtobufCMessage *message;
-    if (!ctl_call(s->ctl, &client_log_position, &request.base, &message, ret_error))
-        return false;
     const Holdfastpb__LogPositionResponse *response =
-        (const Holdfastpb__LogPositionResponse *)message;
+        ctl_call(s->ctl, &client_log_position, &request.base, &arena, ret_error);
+    if (!response)
+        return false;
     bool ok = source_cluster_check(s, response->header, ret_error);
     if (ok && response->is_frozen)
         ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -40,7 +40,6 @@ static bool position_fetch(const struct source *s, struct restore_point *restore
         restore_point->revision = response->header->revision;
         restore_point->index = response->index;
     }
-    protobuf_c_message_free_unpacked(message, NULL);
     return ok;
 }
 

@@ -34,9 +34,9 @@ static bool error_decorate(const struct ctl_call *call, struct ctl_error *error)
 
 enum ctl_exit ctl_call_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     const struct ctl_call *call = ctl->args.command->call;
     struct ctl_error error;
-    ProtobufCMessage *response = NULL;
     size_t count = ctl->args.argument_count;
     if (count < call->argument_min || count > call->argument_max)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", call->usage_error);
@@ -46,7 +46,8 @@ enum ctl_exit ctl_call_run(struct ctl *ctl)
         protobuf_c_message_init(call->method->request, request);
     ok = ok && (call->fill == NULL || call->fill(ctl, request, &error)) &&
          ctl_printer_check(ctl, call->printer, &error);
-    bool has_failed = ok && !ctl_call(ctl, call->method, request, &response, &error);
+    const void *response = ok ? ctl_call(ctl, call->method, request, &arena, &error) : NULL;
+    bool has_failed = ok && !response;
     if (has_failed)
         ok = error_decorate(call, &error);
     enum ctl_exit code = ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
@@ -56,7 +57,6 @@ enum ctl_exit ctl_call_run(struct ctl *ctl)
     if (!ok)
         return code;
     ctl_show(ctl, call->printer, response);
-    protobuf_c_message_free_unpacked(response, NULL);
     if (call->annotate != NULL)
         call->annotate(ctl);
     return CTL_EXIT_SUCCESS;

@@ -77,13 +77,14 @@ static void *session_run(void *argument)
 
 static bool session_grant(struct ctl_session *s, int64_t ttl_s, struct ctl_error *ret_error)
 {
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     request.ttl = ttl_s;
-    if (!ctl_call(s->ctl, &client_lease_grant, &request.base, &response, ret_error))
+    const Etcdserverpb__LeaseGrantResponse *response =
+        ctl_call(s->ctl, &client_lease_grant, &request.base, &arena, ret_error);
+    if (!response)
         return false;
-    s->lease = ((const Etcdserverpb__LeaseGrantResponse *)(const void *)response)->id;
-    protobuf_c_message_free_unpacked(response, NULL);
+    s->lease = response->id;
     return true;
 }
 

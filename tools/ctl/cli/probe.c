@@ -14,14 +14,15 @@ const struct flag ctl_cluster_flag =
 /* Completes a health check: a member with an active alarm responds, but is not healthy. */
 static void probe_check_alarms(struct ctl_probe *p, struct client *client)
 {
+    CTL_ARENA(arena);
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    ProtobufCMessage *response = NULL;
     struct client_error error;
-    if (!client_call(client, &client_maintenance_status, &request.base, &response, &error)) {
+    const Etcdserverpb__StatusResponse *status =
+        client_ask(client, &client_maintenance_status, &request.base, &arena, &error);
+    if (!status) {
         ctl_fail(&p->error, CTL_EXIT_ERROR, "Unable to fetch the alarm list");
         return;
     }
-    const Etcdserverpb__StatusResponse *status = (const Etcdserverpb__StatusResponse *)response;
     bool no_space = false;
     bool corrupt = false;
     for (size_t i = 0; i < status->n_errors; i++) {
@@ -31,22 +32,18 @@ static void probe_check_alarms(struct ctl_probe *p, struct client *client)
     if (no_space || corrupt)
         ctl_fail(&p->error, CTL_EXIT_ERROR, "Active Alarm(s): %s%s", no_space ? "NOSPACE " : "",
                  corrupt ? "CORRUPT " : "");
-    protobuf_c_message_free_unpacked(response, NULL);
 }
 
 static void *probe_run(void *argument)
 {
     struct ctl_probe *p = argument;
     struct client *client = NULL;
-    struct client_error error;
     if (!ctl_client_open(p->ctl, &p->endpoint, 1, &client, &p->error))
         return NULL;
     uint64_t start_ns = clock_now_ns();
-    bool ok = client_call(client, p->method, p->request, &p->response, &error);
+    p->response = ctl_ask(client, p->method, p->request, &p->arena, &p->error);
     p->took_ns = clock_now_ns() - start_ns;
-    if (!ok)
-        ctl_error_of_call(&error, &p->error);
-    else if (p->checks_alarms)
+    if (p->response && p->checks_alarms)
         probe_check_alarms(p, client);
     client_close(client);
     return NULL;
@@ -61,6 +58,7 @@ struct ctl_probes ctl_probes_run(const struct ctl *ctl, const struct slice *endp
     for (size_t i = 0; i < count; i++) {
         struct ctl_probe *p = &probes.items[i];
         *p = *spec;
+        arena_init(&p->arena, SIZE_MAX); /* for one response */
         p->ctl = ctl;
         p->endpoint = endpoints[i];
         size_t size = endpoints[i].size < sizeof p->name ? endpoints[i].size : sizeof p->name - 1;
@@ -78,18 +76,15 @@ struct ctl_probes ctl_probes_run(const struct ctl *ctl, const struct slice *endp
 
 void ctl_probes_done(struct ctl_probes *probes)
 {
-    for (size_t i = 0; i < probes->count; i++) {
-        if (probes->items[i].response != NULL)
-            protobuf_c_message_free_unpacked(probes->items[i].response, NULL);
-    }
+    for (size_t i = 0; i < probes->count; i++)
+        arena_done(&probes->items[i].arena);
     free(probes->items);
 }
 
 bool ctl_endpoints_choose(const struct ctl *ctl, struct slice *ret_endpoints, size_t *ret_count,
-                          ProtobufCMessage **ret_members, struct ctl_error *ret_error)
+                          struct arena *arena, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &ctl->args;
-    *ret_members = NULL;
     if (!ctl_flag_bool(args, &ctl_cluster_flag)) {
         memcpy(ret_endpoints, args->endpoints, args->endpoint_count * sizeof *ret_endpoints);
         *ret_count = args->endpoint_count;
@@ -98,12 +93,12 @@ bool ctl_endpoints_choose(const struct ctl *ctl, struct slice *ret_endpoints, si
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     struct ctl_error error;
     request.linearizable = true;
-    if (!ctl_call(ctl, &client_cluster_member_list, &request.base, ret_members, &error))
+    const Etcdserverpb__MemberListResponse *list =
+        ctl_call(ctl, &client_cluster_member_list, &request.base, arena, &error);
+    if (!list)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "failed to fetch endpoints from etcd cluster member list: %s",
                         error.cause.message);
-    const Etcdserverpb__MemberListResponse *list =
-        (const Etcdserverpb__MemberListResponse *)*ret_members;
     *ret_count = 0;
     for (size_t i = 0; i < list->n_members; i++) {
         for (size_t url = 0; url < list->members[i]->n_clienturls; url++) {

@@ -21,6 +21,7 @@ struct ctl_probe {
     struct ctl_error error;
     uint64_t took_ns;
 
+    struct arena arena;
     const struct ctl *ctl;
     struct slice endpoint;
     pthread_t thread;

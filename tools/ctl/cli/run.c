@@ -90,16 +90,15 @@ enum ctl_exit ctl_report_format(const struct ctl *ctl, enum ctl_exit code, const
     return ctl_report(ctl, &error);
 }
 
-void ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_error)
+bool ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_error)
 {
     static const char ours[] = "etcdserver: ";
     bool is_known =
         strncmp(error->message, ours, strlen(ours)) == 0 || error->code == GRPC_DEADLINE_EXCEEDED;
     if (is_known)
-        ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error->message);
-    else
-        ctl_fail(ret_error, CTL_EXIT_ERROR, "rpc error: code = %s desc = %s",
-                 grpc_status_name(error->code), error->message);
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error->message);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "rpc error: code = %s desc = %s",
+                    grpc_status_name(error->code), error->message);
 }
 
 static uint32_t timeout_ms(const struct ctl *ctl, const struct flag *flag)
@@ -153,19 +152,25 @@ bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_
     return false;
 }
 
-bool ctl_call(const struct ctl *ctl, const struct client_method *method,
-              const ProtobufCMessage *request, ProtobufCMessage **ret_response,
-              struct ctl_error *ret_error)
+void *ctl_ask(struct client *client, const struct client_method *method,
+              const ProtobufCMessage *request, struct arena *arena, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    void *response = client_ask(client, method, request, arena, &why);
+    if (!response)
+        ctl_error_of_call(&why, ret_error);
+    return response;
+}
+
+void *ctl_call(const struct ctl *ctl, const struct client_method *method,
+               const ProtobufCMessage *request, struct arena *arena, struct ctl_error *ret_error)
 {
     struct client *client = NULL;
-    struct client_error error;
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
-        return false;
-    bool ok = client_call(client, method, request, ret_response, &error);
+        return NULL;
+    void *response = ctl_ask(client, method, request, arena, ret_error);
     client_close(client);
-    if (!ok)
-        ctl_error_of_call(&error, ret_error);
-    return ok;
+    return response;
 }
 
 bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size)

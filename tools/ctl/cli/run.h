@@ -1,7 +1,7 @@
 /* run.h: the state of one holdfastctl invocation, shared by all commands.
  *
- * Owner:    main owns struct ctl; a command opens and closes its own clients and frees its
- *           responses.
+ * Owner:    main owns struct ctl; a command opens and closes its own clients. A response is
+ *           in the CTL_ARENA of the block that needs it, but a message of a stream must be freed.
  * Thread:   one. Endpoint commands start one more per endpoint, and a session starts one that keeps
  *           its lease alive; each has its own client.
  * Bounds:   CTL_INPUT_BYTES_MAX of standard input.
@@ -55,26 +55,35 @@ enum ctl_exit ctl_report_format(const struct ctl *ctl, enum ctl_exit code, const
     PRINTF_FORMAT(3, 4);
 
 /* Formats the error of a failed call as etcdctl prints it: etcd's own errors as the server's text
- * alone, others with their code. */
-void ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_error);
+ * alone, others with their code. Returns false. */
+bool ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_error);
 
 /* Opens a client for these endpoints with the timeouts of the global flags, and authenticates as
  * --user. */
 bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_t count,
                      struct client **ret_client, struct ctl_error *ret_error) MUST_USE;
 
-/* Makes one call to --endpoints. The caller frees the response, or passes NULL to discard it. */
-bool ctl_call(const struct ctl *ctl, const struct client_method *method,
-              const ProtobufCMessage *request, ProtobufCMessage **ret_response,
-              struct ctl_error *ret_error) MUST_USE;
+/* Declares an arena for responses, which is freed at the end of the enclosing block. Its only bound
+ * is --max-recv-bytes for each response, so a long loop must declare it in its body. */
+#define CTL_ARENA(name) \
+    __attribute__((cleanup(arena_done))) struct arena name = { .bytes_max = SIZE_MAX }
+
+/* Makes a call. Returns the method's response, which is in the arena, or NULL on failure. */
+void *ctl_ask(struct client *client, const struct client_method *method,
+              const ProtobufCMessage *request, struct arena *arena, struct ctl_error *ret_error)
+    MUST_USE;
+
+/* The same, on a new connection to --endpoints. */
+void *ctl_call(const struct ctl *ctl, const struct client_method *method,
+               const ProtobufCMessage *request, struct arena *arena, struct ctl_error *ret_error)
+    MUST_USE;
 
 extern const struct flag ctl_cluster_flag;
 
-/* Returns --endpoints or, with --cluster, the client URLs of all members. The URLs point into
- * *ret_members, which the caller frees unless it is NULL. `ret_endpoints` must hold
- * CTL_ENDPOINT_COUNT_MAX items. */
+/* Returns --endpoints or, with --cluster, the client URLs of all members. The URLs are in the
+ * arena. `ret_endpoints` must hold CTL_ENDPOINT_COUNT_MAX items. */
 bool ctl_endpoints_choose(const struct ctl *ctl, struct slice *ret_endpoints, size_t *ret_count,
-                          ProtobufCMessage **ret_members, struct ctl_error *ret_error) MUST_USE;
+                          struct arena *arena, struct ctl_error *ret_error) MUST_USE;
 
 /* Reads the whole stream. The caller frees *ret_bytes. */
 bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size) MUST_USE;

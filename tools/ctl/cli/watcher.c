@@ -12,6 +12,5 @@ bool ctl_watcher_open(const struct ctl *ctl, struct client_watcher **ret_watcher
     if (client_watcher_open(ret_watcher, &options, &why))
         return true;
     client_close(options.client);
-    ctl_error_of_call(&why, ret_error);
-    return false;
+    return ctl_error_of_call(&why, ret_error);
 }

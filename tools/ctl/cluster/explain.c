@@ -24,9 +24,10 @@ static void print_missing(const struct ctl *ctl, const Holdfastpb__ClusterStateR
 /* Prints the voter counts, which etcd's error text omits. */
 static void explain(const struct ctl *ctl, const char *what, uint64_t removed, size_t added)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
-    Holdfastpb__ClusterStateResponse *state = NULL;
-    if (!ctl_state_get(ctl, &state, &error))
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, &error);
+    if (!state)
         return;
     size_t voters = added;
     size_t healthy = 0;
@@ -43,7 +44,6 @@ static void explain(const struct ctl *ctl, const char *what, uint64_t removed, s
     fprintf(ctl->errors, "\n%s%s would leave %zu of %zu voters healthy; quorum is %zu", what, name,
             healthy, voters, voters / 2 + 1);
     print_missing(ctl, state, removed);
-    protobuf_c_message_free_unpacked(&state->base, NULL);
 }
 
 static bool is_about_quorum(const struct ctl_error *error)

@@ -16,35 +16,34 @@ static const struct flag timeout_flag =
 
 enum { POLL_MS = 50 };
 
-Holdfastpb__FenceStatusResponse *ctl_fence_get(const struct ctl *ctl, struct ctl_error *ret_error)
+Holdfastpb__FenceStatusResponse *ctl_fence_get(const struct ctl *ctl, struct arena *arena,
+                                               struct ctl_error *ret_error)
 {
     Holdfastpb__FenceStatusRequest request = HOLDFASTPB__FENCE_STATUS_REQUEST__INIT;
-    ProtobufCMessage *response = NULL;
-    return ctl_call(ctl, &client_fence_status, &request.base, &response, ret_error)
-               ? (Holdfastpb__FenceStatusResponse *)response
-               : NULL;
+    return ctl_call(ctl, &client_fence_status, &request.base, arena, ret_error);
 }
 
 void ctl_fence_explain(const struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error ignored;
-    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &ignored);
+    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &arena, &ignored);
     if (fence && fence->is_fenced)
         fprintf(ctl->errors, "The cluster is fenced: %s\n", fence->reason);
-    holdfastpb__fence_status_response__free_unpacked(fence, NULL);
 }
 
 /* Only the leader knows why it has not stored a record. */
 static void pending_explain(const struct ctl *ctl, uint64_t leader, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
-    ProtobufCMessage *message = NULL;
     const char *why = "the leader is waiting for the backup repository, or for the lease of the "
                       "superseded cluster to expire";
     request.id = leader;
     request.after_ms = UINT64_MAX;
-    if (ctl_call(ctl, &ctl_member_stats, &request.base, &message, ret_error)) {
-        const Holdfastpb__MemberStatsResponse *r = (const Holdfastpb__MemberStatsResponse *)message;
+    const Holdfastpb__MemberStatsResponse *r =
+        ctl_call(ctl, &ctl_member_stats, &request.base, &arena, ret_error);
+    if (r) {
         if (!r->is_unreachable && !r->backup)
             why = "the leader has no --backup-repository, so it cannot rule out that a standby was "
                   "promoted: restart the members with that flag";
@@ -55,7 +54,6 @@ static void pending_explain(const struct ctl *ctl, uint64_t leader, struct ctl_e
              "the cluster is still fenced. The request stays pending, and will be decided when the "
              "leader can store a timeline record: %s",
              why);
-    protobuf_c_message_free_unpacked(message, NULL);
 }
 
 /* An unfenced leader may still be suspended. */
@@ -71,9 +69,10 @@ static bool is_serving(const struct ctl *ctl, struct ctl_error *ret_error)
 static enum ctl_unfence_result result_poll(const struct ctl *ctl, bool is_last,
                                            struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct ctl_error why;
     enum ctl_unfence_result result = CTL_UNFENCE_UNKNOWN;
-    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &why);
+    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &arena, &why);
     if (!fence) {
         ctl_fail(ret_error, CTL_EXIT_ERROR,
                  "the request was accepted, but its result is unknown: %s", why.cause.message);
@@ -85,7 +84,6 @@ static enum ctl_unfence_result result_poll(const struct ctl *ctl, bool is_last,
     } else if (is_last) {
         pending_explain(ctl, fence->leader, ret_error);
     }
-    holdfastpb__fence_status_response__free_unpacked(fence, NULL);
     return result;
 }
 
@@ -93,9 +91,10 @@ static enum ctl_unfence_result result_poll(const struct ctl *ctl, bool is_last,
 enum ctl_unfence_result ctl_unfence(const struct ctl *ctl, uint32_t supersedes, uint64_t timeout_ms,
                                     struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Holdfastpb__UnfenceRequest request = HOLDFASTPB__UNFENCE_REQUEST__INIT;
     request.supersede_timeline = supersedes;
-    if (!ctl_call(ctl, &client_unfence, &request.base, NULL, ret_error))
+    if (!ctl_call(ctl, &client_unfence, &request.base, &arena, ret_error))
         return CTL_UNFENCE_UNKNOWN;
     for (uint64_t end_ms = clock_now_ms() + timeout_ms;; clock_sleep_ms(POLL_MS)) {
         bool is_last = clock_now_ms() >= end_ms;

@@ -7,8 +7,9 @@
 #include "operations.pb-c.h"
 #include "tools/ctl/cli/run.h"
 
-/* A linearizable read. Returns NULL on failure. The caller frees the result. */
-Holdfastpb__FenceStatusResponse *ctl_fence_get(const struct ctl *ctl, struct ctl_error *ret_error);
+/* A linearizable read. Returns NULL on failure. */
+Holdfastpb__FenceStatusResponse *ctl_fence_get(const struct ctl *ctl, struct arena *arena,
+                                               struct ctl_error *ret_error);
 
 /* Prints why the cluster is fenced on stderr, if it is and that can be read. */
 void ctl_fence_explain(const struct ctl *ctl);

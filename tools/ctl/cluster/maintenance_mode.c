@@ -16,8 +16,8 @@ static void mode_print(struct output *o, const Holdfastpb__MemberState *member, 
 
 static enum ctl_exit maintenance_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
-    Holdfastpb__ClusterStateResponse *state = NULL;
     size_t count = ctl->args.argument_count;
     bool is_query = count == 1;
     bool is_on = count == 2 && strcmp(ctl_argument(ctl, 1), "on") == 0;
@@ -26,13 +26,13 @@ static enum ctl_exit maintenance_run(struct ctl *ctl)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
                                  "maintenance takes a member, optionally followed by on or off");
     struct output o = output_begin(ctl);
-    if (!ctl_state_get(ctl, &state, &error))
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, &error);
+    if (!state)
         return output_end(&o, &error);
     const Holdfastpb__MemberState *member = ctl_state_find(state, ctl_argument(ctl, 0), &error);
     bool ok = member && (is_query || ctl_maintenance_set(ctl, member->id, is_on, &error));
     if (ok)
         mode_print(&o, member, is_query ? member->is_in_maintenance : is_on);
-    protobuf_c_message_free_unpacked(&state->base, NULL);
     return output_end(&o, ok ? NULL : &error);
 }
 

@@ -9,14 +9,11 @@
 
 enum { PROBE_MS_MAX = 5000 };
 
-Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
+Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl, struct arena *arena,
                                                       struct ctl_error *ret_error)
 {
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    ProtobufCMessage *response = NULL;
-    return ctl_call(ctl, &client_cluster_member_list, &request.base, &response, ret_error)
-               ? (Etcdserverpb__MemberListResponse *)response
-               : NULL;
+    return ctl_call(ctl, &client_cluster_member_list, &request.base, arena, ret_error);
 }
 
 /* Requests each member's status. They are most likely all down, so the timeout is capped. */
@@ -86,8 +83,9 @@ static bool fence_through(const struct ctl_probe *probe)
  * because a standby that is promoted late joins the very cluster that it was following. */
 bool old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
-    Etcdserverpb__MemberListResponse *now = old ? old_cluster_members(ctl, &error) : NULL;
+    Etcdserverpb__MemberListResponse *now = old ? old_cluster_members(ctl, &arena, &error) : NULL;
     if (now == NULL)
         return false;
     struct ctl_probes probes = members_probe(ctl, old);
@@ -96,6 +94,5 @@ bool old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResp
         is_fenced = is_member_of(&probes.items[i], old) && !is_member_of(&probes.items[i], now) &&
                     fence_through(&probes.items[i]);
     ctl_probes_done(&probes);
-    protobuf_c_message_free_unpacked(&now->base, NULL);
     return is_fenced;
 }

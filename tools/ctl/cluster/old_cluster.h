@@ -8,9 +8,8 @@
 #include "tools/ctl/cli/run.h"
 
 /* Returns the member list of the standby at --endpoints, which is the old cluster's until the
- * standby is promoted, or NULL on failure. The read is not linearizable. The caller frees the
- * result. */
-Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
+ * standby is promoted, or NULL on failure. The read is not linearizable. */
+Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl, struct arena *arena,
                                                       struct ctl_error *ret_error);
 
 /* Returns false, naming the member in the error, if any of these members still responds. */

@@ -19,10 +19,11 @@ static const struct flag without_archive_flag = FLAG(
 
 static bool request_send(const struct ctl *ctl, struct promotion *p)
 {
+    CTL_ARENA(arena);
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     request.keeps_revisions = ctl_flag_bool(&ctl->args, &keep_revisions_flag);
     request.without_archive = ctl_flag_bool(&ctl->args, &without_archive_flag);
-    Holdfastpb__StandbyResponse *r = promotion_begin(p, &request);
+    Holdfastpb__StandbyResponse *r = promotion_begin(p, &request, &arena);
     if (!r)
         return false;
     if (r->archive_error[0] != '\0')
@@ -39,7 +40,6 @@ static bool request_send(const struct ctl *ctl, struct promotion *p)
         fputs("Warning: this standby lacks changes that it knows of, so the new cluster may "
               "accept revoked credentials. Review its users and roles before clients connect.\n",
               ctl->errors);
-    holdfastpb__standby_response__free_unpacked(r, NULL);
     puts("Applying the rest of the archive and contacting the other standbys in the group.");
     fflush(stdout);
     return true;
@@ -99,22 +99,21 @@ static void old_region_report(const struct ctl *ctl, const struct promotion *p, 
 
 static enum ctl_exit standby_promote_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     static struct ctl chosen; /* large */
     struct promotion p = { .group = ctl, .chosen = &chosen };
     bool is_forced = ctl_flag_bool(&ctl->args, &force_flag);
     if (!ctl_region_swap(ctl, &p.why))
         return ctl_report(ctl, &p.why);
     standby_choose(ctl, &chosen);
-    Holdfastpb__StandbyResponse *standby = standby_require(&chosen, NULL, &p.why);
+    Holdfastpb__StandbyResponse *standby = standby_require(&chosen, NULL, &arena, &p.why);
     if (!standby) /* a member's own cluster would pass for the old one */
         return ctl_report(ctl, &p.why);
-    holdfastpb__standby_response__free_unpacked(standby, NULL);
-    Etcdserverpb__MemberListResponse *old = old_cluster_members(&chosen, &p.why);
+    Etcdserverpb__MemberListResponse *old = old_cluster_members(&chosen, &arena, &p.why);
     bool ok = (is_forced || (old && old_cluster_is_down(ctl, old, &p.why))) &&
               request_send(ctl, &p) && promotion_wait(&p) && outcome_report(ctl, &p);
     if (ok)
         old_region_report(ctl, &p, is_forced && old_cluster_fence(&chosen, old));
-    etcdserverpb__member_list_response__free_unpacked(old, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &p.why);
 }
 

@@ -9,12 +9,13 @@
 enum { EXPLAIN_MS = 5000 };
 
 Holdfastpb__StandbyResponse *promotion_begin(struct promotion *p,
-                                             Holdfastpb__StandbyRequest *request)
+                                             Holdfastpb__StandbyRequest *request,
+                                             struct arena *arena)
 {
     request->promotes = true;
     request->instead_of =
         (char *)(uintptr_t)ctl_flag_slice(&p->chosen->args, &standby_instead_of_flag).data;
-    Holdfastpb__StandbyResponse *r = standby_require(p->chosen, request, &p->why);
+    Holdfastpb__StandbyResponse *r = standby_require(p->chosen, request, arena, &p->why);
     p->since_ms = clock_now_ms();
     if (r) {
         p->last = standby_received_of(r);
@@ -64,12 +65,12 @@ static enum promotion_phase standby_phase(struct promotion *p, const Holdfastpb_
  * for so long that this is the last poll. */
 static enum promotion_phase member_phase(struct promotion *p, const struct ctl *ctl)
 {
-    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &p->why);
+    CTL_ARENA(arena);
+    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &arena, &p->why);
     bool is_serving = false;
     if (fence && !fence->is_fenced) {
         is_serving = ctl_revision_read(ctl, &p->revision, &p->why);
-        holdfastpb__fence_status_response__free_unpacked(fence, NULL);
-        fence = ctl_fence_get(ctl, &p->why);
+        fence = ctl_fence_get(ctl, &arena, &p->why);
     }
     enum promotion_phase phase = PROMOTION_FORMING;
     if (fence && fence->is_fenced) {
@@ -81,7 +82,6 @@ static enum promotion_phase member_phase(struct promotion *p, const struct ctl *
         p->has_record = fence->timeline != 0;
         phase = PROMOTION_SERVING;
     }
-    holdfastpb__fence_status_response__free_unpacked(fence, NULL);
     return phase;
 }
 
@@ -90,12 +90,13 @@ static enum promotion_phase member_phase(struct promotion *p, const struct ctl *
  * and replaced the old members. */
 static enum promotion_phase phase_find(struct promotion *p)
 {
+    CTL_ARENA(arena);
     static const Holdfastpb__StandbyRequest query = HOLDFASTPB__STANDBY_REQUEST__INIT;
     struct ctl_error why;
     const struct ctl *ctl = p->chosen;
-    Holdfastpb__StandbyResponse *r = standby_call(ctl, &query, &why);
+    Holdfastpb__StandbyResponse *r = standby_call(ctl, &query, &arena, &why);
     if (!r && p->group->args.endpoint_count > 1)
-        r = standby_call(ctl = p->group, &query, &why);
+        r = standby_call(ctl = p->group, &query, &arena, &why);
     enum promotion_phase phase = PROMOTION_UNREACHABLE;
     if (!r || (r->is_standby && ctl != p->chosen)) {
         ctl_fail(&p->why, CTL_EXIT_ERROR,
@@ -110,7 +111,6 @@ static enum promotion_phase phase_find(struct promotion *p)
         p->has_auth = r->has_auth;
         phase = member_phase(p, ctl);
     }
-    holdfastpb__standby_response__free_unpacked(r, NULL);
     return phase;
 }
 

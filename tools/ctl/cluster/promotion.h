@@ -36,10 +36,11 @@ struct promotion {
     bool has_auth;
 };
 
-/* Requests the promotion. Returns the response, which the caller frees, or NULL on failure. The
- * request may then still have arrived. */
+/* Requests the promotion. Returns the response, or NULL on failure. The request may then still have
+ * arrived. */
 Holdfastpb__StandbyResponse *promotion_begin(struct promotion *p,
-                                             Holdfastpb__StandbyRequest *request);
+                                             Holdfastpb__StandbyRequest *request,
+                                             struct arena *arena);
 
 /* Updates the phase. */
 void promotion_poll(struct promotion *p);

@@ -36,17 +36,18 @@ static void print_start(const Holdfastpb__MemberReplaceResponse *r, const char *
 static bool replace_elsewhere(const struct ctl *ctl, const Holdfastpb__MemberState *old,
                               const char *url, struct ctl_error *ret_error)
 {
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Holdfastpb__MemberReplaceRequest request = HOLDFASTPB__MEMBER_REPLACE_REQUEST__INIT;
     char *urls[] = { (char *)(uintptr_t)url };
     request.id = old->id;
     request.peer_urls = urls;
     request.n_peer_urls = 1;
-    if (!ctl_call(ctl, &member_replace, &request.base, &response, ret_error))
+    const Holdfastpb__MemberReplaceResponse *response =
+        ctl_call(ctl, &member_replace, &request.base, &arena, ret_error);
+    if (!response)
         return false;
-    print_start((const Holdfastpb__MemberReplaceResponse *)response, ctl_state_name(old), url);
-    output_id(ctl->result, "member_id", ((const Holdfastpb__MemberReplaceResponse *)response)->id);
-    protobuf_c_message_free_unpacked(response, NULL);
+    print_start(response, ctl_state_name(old), url);
+    output_id(ctl->result, "member_id", response->id);
     return true;
 }
 
@@ -72,6 +73,7 @@ static const char *url_to_join(const Holdfastpb__ClusterStateResponse *state, ui
 static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state,
                              const Holdfastpb__MemberState *old, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     const char *name = ctl_state_name(old);
     if (old->is_up)
@@ -79,7 +81,7 @@ static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterSta
             ret_error, CTL_EXIT_ERROR,
             "%s is still running: stop it first, or specify the peer URL of another machine", name);
     request.id = old->id;
-    if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, NULL, ret_error))
+    if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, &arena, ret_error))
         return false;
     output_null(ctl->result, "member_id"); /* assigned when it joins */
     const char *url = url_to_join(state, old->id);
@@ -114,15 +116,16 @@ static bool pending_check(const Holdfastpb__ClusterStateResponse *state,
 
 static enum ctl_exit member_replace_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
-    Holdfastpb__ClusterStateResponse *state = NULL;
     size_t count = ctl->args.argument_count;
     if (count != 1 && count != 2)
         return ctl_report_format(
             ctl, CTL_EXIT_BAD_ARGS,
             "member replace takes the name or ID of the old member and, optionally, the new "
             "member's peer URL");
-    if (!ctl_state_get(ctl, &state, &error))
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, &error);
+    if (!state)
         return ctl_report(ctl, &error);
     const char *url = count == 2 ? ctl_argument(ctl, 1) : NULL;
     const Holdfastpb__MemberState *old = ctl_state_find(state, ctl_argument(ctl, 0), &error);
@@ -144,7 +147,6 @@ static enum ctl_exit member_replace_run(struct ctl *ctl)
     }
     Etcdserverpb__MemberRemoveRequest change = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     change.id = old ? old->id : 0;
-    protobuf_c_message_free_unpacked(&state->base, NULL);
     if (ok)
         return CTL_EXIT_SUCCESS;
     enum ctl_exit code = ctl_report(ctl, &error);

@@ -64,14 +64,14 @@ static bool has_restarted(const struct ctl *ctl, const struct restarted *r)
 static bool cluster_check(const struct ctl *ctl, struct restarted *r,
                           struct restart_check *ret_restart_check, struct ctl_error *ret_error)
 {
-    Holdfastpb__ClusterStateResponse *state = NULL;
-    if (!ctl_state_get(ctl, &state, ret_error))
+    CTL_ARENA(arena);
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, ret_error);
+    if (!state)
         return false;
     *ret_restart_check = restart_check_of(state, r ? r->id : 0);
     for (size_t i = 0; i < state->n_members && r; i++)
         if (state->members[i]->id == r->id && !state->members[i]->is_up)
             r->was_down = true;
-    protobuf_c_message_free_unpacked(&state->base, NULL);
     return true;
 }
 
@@ -174,8 +174,8 @@ static bool restart(const struct ctl *ctl, const char *template,
 
 static enum ctl_exit rolling_restart_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
-    Holdfastpb__ClusterStateResponse *state = NULL;
     char template[MEMBER_COMMAND_BYTES_MAX];
     if (!template_make(ctl, template, &error))
         return ctl_report(ctl, &error);
@@ -183,7 +183,10 @@ static enum ctl_exit rolling_restart_run(struct ctl *ctl)
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGHUP, &action, NULL);
-    if (!wait_until_ready(ctl, &error) || !ctl_state_get(ctl, &state, &error))
+    if (!wait_until_ready(ctl, &error))
+        return ctl_report(ctl, &error);
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, &error);
+    if (!state)
         return ctl_report(ctl, &error);
     bool ok = state->n_members == 1 || member_command_has_placeholder(template) ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
@@ -195,7 +198,6 @@ static enum ctl_exit rolling_restart_run(struct ctl *ctl)
             if ((state->members[i]->id == state->leader) == leader_too)
                 ok = restart(ctl, template, state->members[i], &error);
     output_close(ctl->result);
-    protobuf_c_message_free_unpacked(&state->base, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 

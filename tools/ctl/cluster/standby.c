@@ -38,23 +38,20 @@ static const char *member_message(const Holdfastpb__StandbyResponse *r)
 
 Holdfastpb__StandbyResponse *standby_call(const struct ctl *ctl,
                                           const Holdfastpb__StandbyRequest *request,
-                                          struct ctl_error *ret_error)
+                                          struct arena *arena, struct ctl_error *ret_error)
 {
-    ProtobufCMessage *response = NULL;
-    return ctl_call(ctl, &standby, &request->base, &response, ret_error)
-               ? (Holdfastpb__StandbyResponse *)response
-               : NULL;
+    return ctl_call(ctl, &standby, &request->base, arena, ret_error);
 }
 
 Holdfastpb__StandbyResponse *standby_require(const struct ctl *ctl,
                                              const Holdfastpb__StandbyRequest *request,
-                                             struct ctl_error *ret_error)
+                                             struct arena *arena, struct ctl_error *ret_error)
 {
-    Holdfastpb__StandbyResponse *r = standby_call(ctl, request ? request : &query, ret_error);
+    Holdfastpb__StandbyResponse *r =
+        standby_call(ctl, request ? request : &query, arena, ret_error);
     if (!r || r->is_standby)
         return r;
     ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", member_message(r));
-    holdfastpb__standby_response__free_unpacked(r, NULL);
     return NULL;
 }
 

@@ -17,16 +17,15 @@ extern const struct flag standby_instead_of_flag;
 extern const char standby_waiting_message[];
 extern const char standby_no_auth_message[];
 
-/* Sends the request to a standby or a member. Returns NULL on failure. The caller frees the
- * result. */
+/* Sends the request to a standby or a member. Returns NULL on failure. */
 Holdfastpb__StandbyResponse *standby_call(const struct ctl *ctl,
                                           const Holdfastpb__StandbyRequest *request,
-                                          struct ctl_error *ret_error);
+                                          struct arena *arena, struct ctl_error *ret_error);
 
 /* Likewise, but fails unless the node is a standby. A NULL request only queries its status. */
 Holdfastpb__StandbyResponse *standby_require(const struct ctl *ctl,
                                              const Holdfastpb__StandbyRequest *request,
-                                             struct ctl_error *ret_error);
+                                             struct arena *arena, struct ctl_error *ret_error);
 
 /* Copies `ctl` with only one of --endpoints, the standby that is furthest ahead. The steps of a
  * promotion must all reach the same one. */

@@ -53,33 +53,29 @@ void ctl_state_sanitize(Holdfastpb__ClusterStateResponse *state)
     members_sanitize(state->spares, state->n_spares);
 }
 
-bool ctl_state_read(struct client *client, Holdfastpb__ClusterStateResponse **ret_state,
-                    struct client_error *ret_error)
+Holdfastpb__ClusterStateResponse *ctl_state_read(struct client *client, struct arena *arena,
+                                                 struct ctl_error *ret_error)
 {
     Holdfastpb__ClusterStateRequest request = HOLDFASTPB__CLUSTER_STATE_REQUEST__INIT;
-    ProtobufCMessage *response = NULL;
-    if (!client_call(client, &ctl_cluster_state, &request.base, &response, ret_error))
-        return false;
-    Holdfastpb__ClusterStateResponse *state = (Holdfastpb__ClusterStateResponse *)response;
+    Holdfastpb__ClusterStateResponse *state =
+        ctl_ask(client, &ctl_cluster_state, &request.base, arena, ret_error);
+    if (!state)
+        return NULL;
     ctl_state_sanitize(state);
     if (state->n_members > 0)
         qsort(state->members, state->n_members, sizeof *state->members, compare_names);
-    *ret_state = state;
-    return true;
+    return state;
 }
 
-bool ctl_state_get(const struct ctl *ctl, Holdfastpb__ClusterStateResponse **ret_state,
-                   struct ctl_error *ret_error)
+Holdfastpb__ClusterStateResponse *ctl_state_get(const struct ctl *ctl, struct arena *arena,
+                                                struct ctl_error *ret_error)
 {
     struct client *client = NULL;
-    struct client_error error;
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
-        return false;
-    bool ok = ctl_state_read(client, ret_state, &error);
+        return NULL;
+    Holdfastpb__ClusterStateResponse *state = ctl_state_read(client, arena, ret_error);
     client_close(client);
-    if (!ok)
-        ctl_error_of_call(&error, ret_error);
-    return ok;
+    return state;
 }
 
 const char *ctl_state_name(const Holdfastpb__MemberState *member)
@@ -109,14 +105,14 @@ const Holdfastpb__MemberState *ctl_state_find(const Holdfastpb__ClusterStateResp
 
 bool ctl_state_id_of(const struct ctl *ctl, const char *name, uint64_t *ret_id)
 {
-    Holdfastpb__ClusterStateResponse *state = NULL;
+    CTL_ARENA(arena);
     struct ctl_error ignored;
-    if (!ctl_state_get(ctl, &state, &ignored))
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, &ignored);
+    if (!state)
         return false;
     const Holdfastpb__MemberState *member = ctl_state_find(state, name, &ignored);
     if (member)
         *ret_id = member->id;
-    protobuf_c_message_free_unpacked(&state->base, NULL);
     return member != NULL;
 }
 
@@ -144,35 +140,28 @@ bool ctl_state_is_healthy(const Holdfastpb__MemberState *member)
 
 /* Returns NULL if the member does not respond. */
 static Holdfastpb__MemberStatsResponse *statistics_fetch(const struct ctl *ctl, uint64_t id,
-                                                         bool probes_witness)
+                                                         bool probes_witness, struct arena *arena)
 {
     Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
-    ProtobufCMessage *response = NULL;
     struct ctl_error ignored;
     request.id = id;
     request.after_ms = UINT64_MAX;
     request.probes_witness = probes_witness;
-    return ctl_call(ctl, &ctl_member_stats, &request.base, &response, &ignored)
-               ? (Holdfastpb__MemberStatsResponse *)response
-               : NULL;
+    return ctl_call(ctl, &ctl_member_stats, &request.base, arena, &ignored);
 }
 
 uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id)
 {
-    Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, false);
-    if (!r)
-        return 0;
-    uint64_t time_s = health_statistic(r, "process_start_time_seconds");
-    protobuf_c_message_free_unpacked(&r->base, NULL);
-    return time_s;
+    CTL_ARENA(arena);
+    Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, false, &arena);
+    return r ? health_statistic(r, "process_start_time_seconds") : 0;
 }
 
 void ctl_state_version(const struct ctl *ctl, uint64_t id, char ret_version[CTL_VERSION_BYTES])
 {
-    Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, false);
+    CTL_ARENA(arena);
+    Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, false, &arena);
     snprintf(ret_version, CTL_VERSION_BYTES, "%s", r ? r->version : "");
-    if (r)
-        protobuf_c_message_free_unpacked(&r->base, NULL);
 }
 
 /* A member's own probes are half a minute apart, and the operator may just have changed something.
@@ -181,12 +170,12 @@ bool ctl_state_reaches_witness(const struct ctl *ctl, uint64_t id)
 {
     enum { POLL_MS = 20, POLLS_MAX = 500 };
     for (int i = 0; i < POLLS_MAX; i++) {
-        Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, i == 0);
+        CTL_ARENA(arena);
+        Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, i == 0, &arena);
         if (!r)
             break;
         bool is_pending = health_statistic(r, "holdfast_witness_probe_pending") != 0;
         bool is_usable = health_statistic(r, "holdfast_witness_usable") != 0;
-        protobuf_c_message_free_unpacked(&r->base, NULL);
         if (!is_pending)
             return is_usable;
         clock_sleep_ms(POLL_MS);
@@ -197,8 +186,9 @@ bool ctl_state_reaches_witness(const struct ctl *ctl, uint64_t id)
 bool ctl_maintenance_set(const struct ctl *ctl, uint64_t id, bool is_on,
                          struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Holdfastpb__MaintenanceRequest request = HOLDFASTPB__MAINTENANCE_REQUEST__INIT;
     request.id = id;
     request.is_on = is_on;
-    return ctl_call(ctl, &maintenance, &request.base, NULL, ret_error);
+    return ctl_call(ctl, &maintenance, &request.base, &arena, ret_error);
 }

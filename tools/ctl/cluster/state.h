@@ -7,14 +7,13 @@
 #include "operations.pb-c.h"
 
 /* Fetches the state, with the members sorted by name. Control characters in names, zones and URLs
- * are replaced, so they are safe to print. The caller frees it with
- * protobuf_c_message_free_unpacked(&state->base, NULL). */
-bool ctl_state_get(const struct ctl *ctl, Holdfastpb__ClusterStateResponse **ret_state,
-                   struct ctl_error *ret_error) MUST_USE;
+ * are replaced, so they are safe to print. Returns NULL on failure. */
+Holdfastpb__ClusterStateResponse *ctl_state_get(const struct ctl *ctl, struct arena *arena,
+                                                struct ctl_error *ret_error) MUST_USE;
 
 /* The same, using an open client. */
-bool ctl_state_read(struct client *client, Holdfastpb__ClusterStateResponse **ret_state,
-                    struct client_error *ret_error) MUST_USE;
+Holdfastpb__ClusterStateResponse *ctl_state_read(struct client *client, struct arena *arena,
+                                                 struct ctl_error *ret_error) MUST_USE;
 
 /* Replaces those control characters in a state that came from elsewhere. */
 void ctl_state_sanitize(Holdfastpb__ClusterStateResponse *state);

@@ -28,18 +28,14 @@ struct switchover {
     struct promotion promotion;
 };
 
-static bool call_failed(const struct client_error *why, struct ctl_error *ret_error)
-{
-    ctl_error_of_call(why, ret_error);
-    return false;
-}
-
 /* ---- preconditions ---- */
 
 static bool source_check(struct switchover *s, struct ctl_error *ret_error)
 {
-    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(&s->source, ret_error);
-    Holdfastpb__StandbyResponse *r = fence ? standby_require(&s->standby, NULL, ret_error) : NULL;
+    CTL_ARENA(arena);
+    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(&s->source, &arena, ret_error);
+    Holdfastpb__StandbyResponse *r =
+        fence ? standby_require(&s->standby, NULL, &arena, ret_error) : NULL;
     bool ok = r != NULL;
     if (ok && r->header->cluster_id != fence->header->cluster_id)
         ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -47,8 +43,6 @@ static bool source_check(struct switchover *s, struct ctl_error *ret_error)
                       ", but --from refers to cluster %016" PRIx64,
                       r->header->cluster_id, fence->header->cluster_id);
     s->was_fenced = ok && fence->is_fenced;
-    holdfastpb__standby_response__free_unpacked(r, NULL);
-    holdfastpb__fence_status_response__free_unpacked(fence, NULL);
     return ok;
 }
 
@@ -58,7 +52,8 @@ static bool catch_up_wait(const struct switchover *s, struct ctl_error *ret_erro
     bool ok = true;
     bool is_caught_up = false;
     while (ok && !is_caught_up) {
-        Holdfastpb__StandbyResponse *r = standby_require(&s->standby, NULL, ret_error);
+        CTL_ARENA(arena);
+        Holdfastpb__StandbyResponse *r = standby_require(&s->standby, NULL, &arena, ret_error);
         if (!r)
             return false;
         is_caught_up = r->has_caught_up && r->lag_ms <= STANDBY_LAG_MS_MAX;
@@ -70,7 +65,6 @@ static bool catch_up_wait(const struct switchover *s, struct ctl_error *ret_erro
                 ctl_fail(ret_error, CTL_EXIT_ERROR, "the standby is still behind; try again later");
         else if (!is_caught_up)
             clock_sleep_ms(STANDBY_POLL_MS);
-        holdfastpb__standby_response__free_unpacked(r, NULL);
     }
     return ok;
 }
@@ -79,15 +73,14 @@ static bool catch_up_wait(const struct switchover *s, struct ctl_error *ret_erro
  * may have begun an epoch recently. */
 static bool epoch_check(const struct switchover *s, struct ctl_error *ret_error)
 {
-    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(&s->source, ret_error);
-    Holdfastpb__StandbyResponse *r = fence ? standby_require(&s->standby, NULL, ret_error) : NULL;
-    bool ok = r && (epoch_of(r->header->raft_term) == epoch_of(fence->header->raft_term) ||
-                    ctl_fail(ret_error, CTL_EXIT_ERROR,
-                             "--from is not the cluster that the standby follows, but a restored, "
-                             "forced or superseded copy with the same ID"));
-    holdfastpb__standby_response__free_unpacked(r, NULL);
-    holdfastpb__fence_status_response__free_unpacked(fence, NULL);
-    return ok;
+    CTL_ARENA(arena);
+    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(&s->source, &arena, ret_error);
+    Holdfastpb__StandbyResponse *r =
+        fence ? standby_require(&s->standby, NULL, &arena, ret_error) : NULL;
+    return r && (epoch_of(r->header->raft_term) == epoch_of(fence->header->raft_term) ||
+                 ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "--from is not the cluster that the standby follows, but a restored, "
+                          "forced or superseded copy with the same ID"));
 }
 
 /* The standby checks the repository and the rest of its group. */
@@ -101,7 +94,8 @@ static bool dry_run(const struct switchover *s, struct heartbeat *ret_heartbeat,
     bool ok = true;
     bool is_checking = true;
     for (request.is_dry_run = true; ok && is_checking; request.is_dry_run = false) {
-        Holdfastpb__StandbyResponse *r = standby_require(&s->standby, &request, ret_error);
+        CTL_ARENA(arena);
+        Holdfastpb__StandbyResponse *r = standby_require(&s->standby, &request, &arena, ret_error);
         if (!r)
             return false;
         is_checking = r->is_checking;
@@ -112,7 +106,6 @@ static bool dry_run(const struct switchover *s, struct heartbeat *ret_heartbeat,
                           is_checking ? "checking the repository timed out" : r->check_error);
         else if (is_checking)
             clock_sleep_ms(STANDBY_POLL_MS);
-        holdfastpb__standby_response__free_unpacked(r, NULL);
     }
     return ok;
 }
@@ -145,21 +138,18 @@ static bool repository_check(const struct switchover *s, struct ctl_error *ret_e
  * command out after it has stopped writes. */
 static bool auth_check(const struct switchover *s, struct ctl_error *ret_error)
 {
-    Holdfastpb__StandbyResponse *r = standby_require(&s->standby, NULL, ret_error);
+    CTL_ARENA(arena);
+    Holdfastpb__StandbyResponse *r = standby_require(&s->standby, NULL, &arena, ret_error);
     if (!r)
         return false;
-    bool requires_auth = r->requires_auth;
-    holdfastpb__standby_response__free_unpacked(r, NULL);
-    if (!requires_auth)
+    if (!r->requires_auth)
         return true;
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
-    ProtobufCMessage *status = NULL;
-    struct client_error why;
-    if (!client_call(s->client, &client_auth_status, &request.base, &status, &why))
-        return call_failed(&why, ret_error);
-    bool is_enabled = ((const Etcdserverpb__AuthStatusResponse *)status)->enabled;
-    protobuf_c_message_free_unpacked(status, NULL);
-    return is_enabled || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", standby_no_auth_message);
+    const Etcdserverpb__AuthStatusResponse *status =
+        ctl_ask(s->client, &client_auth_status, &request.base, &arena, ret_error);
+    if (!status)
+        return false;
+    return status->enabled || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", standby_no_auth_message);
 }
 
 static bool preconditions_check(struct switchover *s, struct ctl_error *ret_error)
@@ -176,20 +166,21 @@ static bool preconditions_check(struct switchover *s, struct ctl_error *ret_erro
  * alarm on a standby may be from an earlier switchover. */
 static bool writes_stop(struct switchover *s, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
-    ProtobufCMessage *message;
     struct client_error why;
     int64_t revision;
     printf("Stopping writes on the old cluster. If this command is interrupted, run it again, or "
            "abort with:\n    holdfastctl --endpoints %s unfence\n",
            s->from);
     fflush(stdout);
-    if (!ctl_writes_stop(s->client, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why) ||
-        !client_call(s->client, &client_log_position, &request.base, &message, &why))
-        return call_failed(&why, ret_error);
-    const Holdfastpb__LogPositionResponse *r = (const Holdfastpb__LogPositionResponse *)message;
+    if (!ctl_writes_stop(s->client, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why))
+        return ctl_error_of_call(&why, ret_error);
+    const Holdfastpb__LogPositionResponse *r =
+        ctl_ask(s->client, &client_log_position, &request.base, &arena, ret_error);
+    if (!r)
+        return false;
     s->fence = (struct raft_pos){ .term = r->header->raft_term, .index = r->index };
-    protobuf_c_message_free_unpacked(message, NULL);
     return true;
 }
 
@@ -208,12 +199,11 @@ static bool fence_wait(const struct switchover *s, struct ctl_error *ret_error)
     const Holdfastpb__StandbyRequest request = request_at_fence(s);
     uint64_t end_ms = clock_now_ms() + STANDBY_TIMEOUT_MS;
     for (; clock_now_ms() <= end_ms; clock_sleep_ms(STANDBY_POLL_MS)) {
-        Holdfastpb__StandbyResponse *r = standby_require(&s->standby, &request, ret_error);
+        CTL_ARENA(arena);
+        Holdfastpb__StandbyResponse *r = standby_require(&s->standby, &request, &arena, ret_error);
         if (!r)
             return false;
-        bool has_fence = r->has_fence;
-        holdfastpb__standby_response__free_unpacked(r, NULL);
-        if (has_fence)
+        if (r->has_fence)
             return true;
     }
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -225,15 +215,14 @@ static bool fence_wait(const struct switchover *s, struct ctl_error *ret_error)
 /* Returns true once the standby is known to have become a member. */
 static bool promotion_run(struct switchover *s, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct promotion *p = &s->promotion;
     Holdfastpb__StandbyRequest request = request_at_fence(s);
     uint64_t end_ms = clock_now_ms() + STANDBY_TIMEOUT_MS;
     puts("Promoting the standby.");
     fflush(stdout);
     s->is_promoted = true;
-    Holdfastpb__StandbyResponse *r = promotion_begin(p, &request);
-    bool is_waiting = r != NULL;
-    holdfastpb__standby_response__free_unpacked(r, NULL);
+    bool is_waiting = promotion_begin(p, &request, &arena) != NULL;
     while (is_waiting) {
         clock_sleep_ms(STANDBY_POLL_MS);
         promotion_poll(p);

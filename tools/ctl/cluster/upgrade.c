@@ -77,12 +77,11 @@ static bool wait_until_raised(const struct ctl *ctl, struct ctl_error *ret_error
 {
     uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     while (clock_now_ms() < end_ms) {
-        Holdfastpb__ClusterStateResponse *state = NULL;
-        if (!ctl_state_get(ctl, &state, ret_error))
+        CTL_ARENA(arena);
+        const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, ret_error);
+        if (!state)
             return false;
-        bool is_raised = state->level == newest_level(state);
-        protobuf_c_message_free_unpacked(&state->base, NULL);
-        if (is_raised)
+        if (state->level == newest_level(state))
             return true;
         clock_sleep_ms(POLL_MS);
     }
@@ -93,19 +92,19 @@ static bool wait_until_raised(const struct ctl *ctl, struct ctl_error *ret_error
 
 static bool finish(struct output *o, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     const struct ctl *ctl = o->ctl;
     Holdfastpb__FinishUpgradeRequest request = HOLDFASTPB__FINISH_UPGRADE_REQUEST__INIT;
-    Holdfastpb__ClusterStateResponse *state = NULL;
-    if (!ctl_state_get(ctl, &state, ret_error))
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, ret_error);
+    if (!state)
         return false;
     bool is_done = state->level == newest_level(state);
-    protobuf_c_message_free_unpacked(&state->base, NULL);
     output_bool(o, "was_in_progress", !is_done);
     if (is_done) {
         output_line(o, "No upgrade is in progress.\n");
         return true;
     }
-    if (!ctl_call(ctl, &finish_upgrade, &request.base, NULL, ret_error))
+    if (!ctl_call(ctl, &finish_upgrade, &request.base, &arena, ret_error))
         return false;
     if (!wait_until_raised(ctl, ret_error))
         return false;
@@ -116,8 +115,8 @@ static bool finish(struct output *o, struct ctl_error *ret_error)
 
 static enum ctl_exit upgrade_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
-    Holdfastpb__ClusterStateResponse *state = NULL;
     size_t count = ctl->args.argument_count;
     if (count > 1 || (count == 1 && strcmp(ctl_argument(ctl, 0), "finish") != 0))
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
@@ -125,11 +124,11 @@ static enum ctl_exit upgrade_run(struct ctl *ctl)
     struct output o = output_begin(ctl);
     if (count == 1)
         return output_end(&o, finish(&o, &error) ? NULL : &error);
-    if (!ctl_state_get(ctl, &state, &error))
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, &error);
+    if (!state)
         return output_end(&o, &error);
     uint32_t newest = newest_level(state);
     print_next(&o, state->level, newest, print_members(&o, state, newest));
-    protobuf_c_message_free_unpacked(&state->base, NULL);
     return output_end(&o, NULL);
 }
 

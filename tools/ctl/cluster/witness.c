@@ -15,9 +15,10 @@ static const struct client_method witness_method = {
 
 static bool wanted_set(const struct ctl *ctl, bool is_wanted, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Holdfastpb__WitnessRequest request = HOLDFASTPB__WITNESS_REQUEST__INIT;
     request.is_wanted = is_wanted;
-    return ctl_call(ctl, &witness_method, &request.base, NULL, ret_error);
+    return ctl_call(ctl, &witness_method, &request.base, &arena, ret_error);
 }
 
 /* ---- status ---- */
@@ -88,14 +89,14 @@ static bool status_print(struct output *o, const Holdfastpb__ClusterStateRespons
 /* Ends the output. */
 static enum ctl_exit status_report(struct output *o)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
-    Holdfastpb__ClusterStateResponse *state = NULL;
-    if (!ctl_state_get(o->ctl, &state, &error))
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(o->ctl, &arena, &error);
+    if (!state)
         return output_end(o, &error);
     bool is_healthy = status_print(o, state);
     output_bool(o, "is_healthy", is_healthy);
     output_end(o, NULL);
-    protobuf_c_message_free_unpacked(&state->base, NULL);
     return is_healthy ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 
@@ -123,12 +124,12 @@ static enum ctl_exit add_run(struct ctl *ctl)
         return output_end(&o, &error);
     uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     for (bool is_done = false; !is_done && clock_now_ms() < end_ms;) {
-        Holdfastpb__ClusterStateResponse *state = NULL;
+        CTL_ARENA(arena);
         clock_sleep_ms(POLL_MS);
-        if (!ctl_state_get(ctl, &state, &error))
+        const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, &error);
+        if (!state)
             return output_end(&o, &error);
         is_done = is_ready(ctl, state);
-        protobuf_c_message_free_unpacked(&state->base, NULL);
     }
     return status_report(&o);
 }

@@ -27,6 +27,7 @@ static const struct ctl_call status = {
 
 static enum ctl_exit enable_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
     Etcdserverpb__AuthEnableRequest enable = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
     Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
@@ -37,12 +38,12 @@ static enum ctl_exit enable_run(struct ctl *ctl)
     bool ok =
         ctl->args.argument_count == 0 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth enable command does not accept any arguments");
-    if (ok && !ctl_call(ctl, &client_auth_enable, &enable.base, NULL, &error)) {
+    if (ok && !ctl_call(ctl, &client_auth_enable, &enable.base, &arena, &error)) {
         /* The root user needs the root role. Create and grant it, as etcdctl does. */
         ok = strcmp(error.cause.message, "etcdserver: root user does not have root role") == 0 &&
-             ctl_call(ctl, &client_auth_role_add, &role.base, NULL, &error) &&
-             ctl_call(ctl, &client_auth_user_grant_role, &grant.base, NULL, &error) &&
-             ctl_call(ctl, &client_auth_enable, &enable.base, NULL, &error);
+             ctl_call(ctl, &client_auth_role_add, &role.base, &arena, &error) &&
+             ctl_call(ctl, &client_auth_user_grant_role, &grant.base, &arena, &error) &&
+             ctl_call(ctl, &client_auth_enable, &enable.base, &arena, &error);
     }
     if (!ok) {
         enum ctl_exit code = ctl_report(ctl, &error);
@@ -56,12 +57,13 @@ static enum ctl_exit enable_run(struct ctl *ctl)
 
 static enum ctl_exit disable_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
     Etcdserverpb__AuthDisableRequest request = ETCDSERVERPB__AUTH_DISABLE_REQUEST__INIT;
     bool ok =
         ctl->args.argument_count == 0 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth disable command does not accept any arguments");
-    if (!ok || !ctl_call(ctl, &client_auth_disable, &request.base, NULL, &error))
+    if (!ok || !ctl_call(ctl, &client_auth_disable, &request.base, &arena, &error))
         return ctl_report(ctl, &error);
     fputs("Authentication Disabled\n", ctl->out);
     return CTL_EXIT_SUCCESS;

@@ -86,6 +86,7 @@ static void load_record(struct load *load, double seconds, const struct client_e
 
 static void put_one(struct load *load, struct client *client, struct prng *prng)
 {
+    CTL_ARENA(arena);
     uint8_t key[KEY_BYTES_MAX] = { 0 };
     static const uint8_t value[VALUE_BYTES_MAX];
     struct client_error error;
@@ -96,7 +97,7 @@ static void put_one(struct load *load, struct client *client, struct prng *prng)
     request.key = (ProtobufCBinaryData){ .len = load->prefix.size + load->key_bytes, .data = key };
     request.value = pb_of_slice(slice_of(value, load->value_bytes));
     uint64_t put_start_ns = clock_now_ns();
-    bool ok = client_call(client, &client_kv_put, &request.base, NULL, &error);
+    bool ok = client_ask(client, &client_kv_put, &request.base, &arena, &error);
     load_record(load, (double)(clock_now_ns() - put_start_ns) / 1e9, ok ? NULL : &error);
 }
 
@@ -160,8 +161,8 @@ static bool model_find(struct ctl *ctl, const struct model **ret_model, struct c
 
 static bool prefix_is_free(const struct load *load, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     uint8_t end[KEY_BYTES_MAX];
-    ProtobufCMessage *response = NULL;
     const char *prefix = (const char *)load->prefix.data;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     if (load->prefix.size == 0 || load->prefix.size + load->key_bytes > KEY_BYTES_MAX)
@@ -169,11 +170,11 @@ static bool prefix_is_free(const struct load *load, struct ctl_error *ret_error)
     request.key = pb_of_slice(load->prefix);
     request.range_end = pb_of_slice(ctl_prefix_end(load->prefix, end));
     request.limit = 1;
-    if (!ctl_call(load->ctl, &client_kv_range, &request.base, &response, ret_error))
+    const Etcdserverpb__RangeResponse *response =
+        ctl_call(load->ctl, &client_kv_range, &request.base, &arena, ret_error);
+    if (!response)
         return false;
-    bool is_free = ((const Etcdserverpb__RangeResponse *)(const void *)response)->n_kvs == 0;
-    protobuf_c_message_free_unpacked(response, NULL);
-    return is_free ||
+    return response->n_kvs == 0 ||
            ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT,
                     "prefix \"%s\" has keys. Delete with 'holdfastctl del --prefix %s' first",
                     prefix, prefix);
@@ -182,27 +183,27 @@ static bool prefix_is_free(const struct load *load, struct ctl_error *ret_error)
 /* Deletes the test keys, then compacts and defragments if requested. */
 static void clean_up(const struct load *load)
 {
+    CTL_ARENA(arena);
     const struct ctl *ctl = load->ctl;
     uint8_t end[KEY_BYTES_MAX];
     struct ctl_error error;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__DeleteRangeRequest del = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     Etcdserverpb__CompactionRequest compaction = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     Etcdserverpb__DefragmentRequest defragment = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
     del.key = pb_of_slice(load->prefix);
     del.range_end = pb_of_slice(ctl_prefix_end(load->prefix, end));
-    if (!ctl_call(ctl, &client_kv_delete_range, &del.base, &response, &error)) {
+    const Etcdserverpb__DeleteRangeResponse *deleted =
+        ctl_call(ctl, &client_kv_delete_range, &del.base, &arena, &error);
+    if (!deleted) {
         fprintf(ctl->out, "FAIL: Cleanup failed during key deletion: ERROR(%s)\n",
                 error.cause.message);
         return;
     }
-    const Etcdserverpb__DeleteRangeResponse *deleted = (const void *)response;
     compaction.revision = deleted->header->revision;
     compaction.physical = true;
-    protobuf_c_message_free_unpacked(response, NULL);
     if (ctl_flag_bool(&ctl->args, &auto_compact_flag)) {
         fprintf(ctl->out, "Compacting with revision %" PRId64 "\n", compaction.revision);
-        if (!ctl_call(ctl, &client_kv_compact, &compaction.base, NULL, &error)) {
+        if (!ctl_call(ctl, &client_kv_compact, &compaction.base, &arena, &error)) {
             fprintf(ctl->out, "FAIL: %s\n", error.cause.message);
             return;
         }
@@ -216,7 +217,7 @@ static void clean_up(const struct load *load)
         one.args.endpoint_count = 1;
         fprintf(ctl->out, "Defragmenting \"%.*s\"\n", (int)endpoint.size,
                 (const char *)endpoint.data);
-        if (!ctl_call(&one, &client_maintenance_defragment, &defragment.base, NULL, &error)) {
+        if (!ctl_call(&one, &client_maintenance_defragment, &defragment.base, &arena, &error)) {
             fprintf(ctl->out, "FAIL: %s\n", error.cause.message);
             return;
         }

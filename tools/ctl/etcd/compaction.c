@@ -8,6 +8,7 @@ static const struct flag physical_flag = FLAG(
 
 static enum ctl_exit compaction_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error = { 0 };
     Etcdserverpb__CompactionRequest request = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     const char *text = (const char *)ctl->args.arguments[0].data;
@@ -20,7 +21,7 @@ static enum ctl_exit compaction_run(struct ctl *ctl)
     else
         ok = true;
     request.physical = ctl_flag_bool(&ctl->args, &physical_flag);
-    if (!ok || !ctl_call(ctl, &client_kv_compact, &request.base, NULL, &error))
+    if (!ok || !ctl_call(ctl, &client_kv_compact, &request.base, &arena, &error))
         return ctl_report(ctl, &error);
     fprintf(ctl->out, "compacted revision %" PRId64 "\n", request.revision);
     return CTL_EXIT_SUCCESS;

@@ -59,6 +59,7 @@ static void range_warn(const struct ctl *ctl)
 
 static enum ctl_exit del_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
     struct ctl_del_request del = { 0 };
     ProtobufCMessage *response = NULL;
@@ -66,13 +67,12 @@ static enum ctl_exit del_run(struct ctl *ctl)
         ctl_del_parse(&ctl->args, &del, &error) && ctl_printer_check(ctl, &ctl_printer_del, &error);
     if (ok) {
         range_warn(ctl);
-        ok = ctl_call(ctl, &client_kv_delete_range, &del.request.base, &response, &error);
+        response = ctl_call(ctl, &client_kv_delete_range, &del.request.base, &arena, &error);
     }
     free(del.range_end);
-    if (!ok)
+    if (!response)
         return ctl_report(ctl, &error);
     ctl_show(ctl, &ctl_printer_del, response);
-    protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
 

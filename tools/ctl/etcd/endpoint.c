@@ -123,15 +123,15 @@ static enum ctl_exit endpoint_run(struct ctl *ctl, const struct ctl_probe *spec,
                                   const struct ctl_printer *printer, enum failures failures,
                                   const char *what, const struct ctl_error **ret_failed)
 {
+    CTL_ARENA(arena);
     static struct ctl_error error;
     static struct results results;
     struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
     size_t count = 0;
-    ProtobufCMessage *members = NULL;
     struct ctl_probes probes = { 0 };
     const struct ctl_error *failed = NULL;
     bool ok = ctl_printer_check(ctl, printer, &error) &&
-              ctl_endpoints_choose(ctl, endpoints, &count, &members, &error);
+              ctl_endpoints_choose(ctl, endpoints, &count, &arena, &error);
     if (ok) {
         probes = ctl_probes_run(ctl, endpoints, count, spec);
         ok = probes.items != NULL || ctl_fail(&error, CTL_EXIT_ERROR, "out of memory");
@@ -145,8 +145,6 @@ static enum ctl_exit endpoint_run(struct ctl *ctl, const struct ctl_probe *spec,
         error = *failed; /* *failed is freed with the probes */
     *ret_failed = failed == NULL ? NULL : &error;
     ctl_probes_done(&probes);
-    if (members != NULL)
-        protobuf_c_message_free_unpacked(members, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "client/stream.h"
+#include "proto/pb_arena.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/kv_printer.h"
 #include "tools/ctl/etcd/requests.h"
@@ -172,8 +173,9 @@ static bool chunk_add(const Etcdserverpb__RangeStreamResponse *chunk, struct buf
 }
 
 /* Reads the range in chunks and joins them. */
-static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest *request,
-                        ProtobufCMessage **ret_response, struct ctl_error *ret_error)
+static ProtobufCMessage *stream_call(const struct ctl *ctl,
+                                     const Etcdserverpb__RangeRequest *request, struct arena *arena,
+                                     struct ctl_error *ret_error)
 {
     struct client *client = NULL;
     struct client_stream *stream = NULL;
@@ -182,7 +184,7 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
     struct buffer bytes = buffer_growable(BUFFER_UNCAPPED); /* holds the whole result */
     uint64_t deadline_ms = clock_now_ms() + ctl_flag_ms(&ctl->args, &ctl_command_timeout_flag);
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
-        return false;
+        return NULL;
     bool ok = client_stream_open(client, &client_kv_range_stream, &stream, &why);
     if (ok)
         IGNORE(client_stream_send(stream, &request->base, true), "reported when the stream ends");
@@ -197,33 +199,32 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
     else if (why.code != GRPC_OK)
         ctl_error_of_call(&why, ret_error);
     ok = ok && why.code == GRPC_OK;
-    if (ok) {
-        *ret_response = protobuf_c_message_unpack(&etcdserverpb__range_response__descriptor, NULL,
-                                                  bytes.size, bytes.data);
-        ok = *ret_response != NULL || ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
-    }
+    ProtobufCMessage *response =
+        ok ? pb_arena_unpack(arena, client_kv_range.response, buffer_slice(&bytes)) : NULL;
+    if (ok && !response)
+        ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     buffer_done(&bytes);
     client_stream_close(stream);
     client_close(client);
-    return ok;
+    return response;
 }
 
 static enum ctl_exit get_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
     struct ctl_get_request get = { 0 };
     ProtobufCMessage *response = NULL;
     bool ok = ctl_get_parse(&ctl->args, &get, &error) && format_check(ctl, &error);
     if (ok && ctl_flag_bool(&ctl->args, &stream_flag))
-        ok = stream_call(ctl, &get.request, &response, &error);
+        response = stream_call(ctl, &get.request, &arena, &error);
     else if (ok)
-        ok = ctl_call(ctl, &client_kv_range, &get.request.base, &response, &error);
+        response = ctl_call(ctl, &client_kv_range, &get.request.base, &arena, &error);
     free(get.range_end);
-    if (!ok)
+    if (!response)
         return ctl_report(ctl, &error);
     ctl->values_only = ctl_flag_bool(&ctl->args, &print_value_only_flag);
     ctl_show(ctl, &ctl_printer_get, response);
-    protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
 

@@ -24,15 +24,16 @@ enum { ELECTION_TTL_S = 60 };
 /* Prints the key that represents the lock or the leadership, in the format of `get`. */
 static bool key_show(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error *ret_error)
 {
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = key;
-    if (!ctl_call(ctl, &client_kv_range, &request.base, &response, ret_error))
+    const Etcdserverpb__RangeResponse *response =
+        ctl_call(ctl, &client_kv_range, &request.base, &arena, ret_error);
+    if (!response)
         return false;
-    bool exists = ((const Etcdserverpb__RangeResponse *)(const void *)response)->n_kvs > 0;
+    bool exists = response->n_kvs > 0;
     if (exists)
         ctl_show(ctl, &ctl_printer_get, response);
-    protobuf_c_message_free_unpacked(response, NULL);
     fflush(ctl->out);
     return exists || ctl_fail(ret_error, CTL_EXIT_ERROR, "lock lost on init");
 }
@@ -41,9 +42,10 @@ static bool key_show(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error 
 
 static bool unlock(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     V3lockpb__UnlockRequest request = V3LOCKPB__UNLOCK_REQUEST__INIT;
     request.key = key;
-    return ctl_call(ctl, &client_unlock, &request.base, NULL, ret_error);
+    return ctl_call(ctl, &client_unlock, &request.base, &arena, ret_error);
 }
 
 /* Runs the rest of the command line as a program while the lock is held. */
@@ -109,13 +111,14 @@ static enum ctl_exit lock_run(struct ctl *ctl)
 static bool lead(struct ctl *ctl, struct ctl_session *session, V3electionpb__LeaderKey *leader,
                  struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     V3electionpb__ResignRequest request = V3ELECTIONPB__RESIGN_REQUEST__INIT;
     request.leader = leader;
     if (!key_show(ctl, leader->key, ret_error))
         return false;
     if (!ctl_session_wait(session))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "elect: session expired");
-    return ctl_call(ctl, &client_election_resign, &request.base, NULL, ret_error);
+    return ctl_call(ctl, &client_election_resign, &request.base, &arena, ret_error);
 }
 
 static bool campaign(struct ctl *ctl, struct ctl_error *ret_error)

@@ -60,28 +60,28 @@ static const struct ctl_call alarm_list = {
 /* Disarms each active alarm with a separate request, and prints them as one response. */
 static enum ctl_exit alarm_disarm_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
-    ProtobufCMessage *listed = NULL;
     Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
     Etcdserverpb__AlarmResponse disarmed = ETCDSERVERPB__ALARM_RESPONSE__INIT;
     bool ok = ctl->args.argument_count == 0 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS, "alarm disarm command accepts no arguments");
-    ok = ok && ctl_printer_check(ctl, &alarm_printer, &error) &&
-         ctl_call(ctl, &client_maintenance_alarm, &request.base, &listed, &error);
-    if (!ok)
+    if (!ok || !ctl_printer_check(ctl, &alarm_printer, &error))
         return ctl_report(ctl, &error);
-    const Etcdserverpb__AlarmResponse *alarms = (const void *)listed;
+    const Etcdserverpb__AlarmResponse *alarms =
+        ctl_call(ctl, &client_maintenance_alarm, &request.base, &arena, &error);
+    if (!alarms)
+        return ctl_report(ctl, &error);
     for (size_t i = 0; i < alarms->n_alarms && ok; i++) {
         request.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
         request.memberid = alarms->alarms[i]->memberid;
         request.alarm = alarms->alarms[i]->alarm;
-        ok = ctl_call(ctl, &client_maintenance_alarm, &request.base, NULL, &error);
+        ok = ctl_call(ctl, &client_maintenance_alarm, &request.base, &arena, &error);
     }
     disarmed.alarms = alarms->alarms;
     disarmed.n_alarms = alarms->n_alarms;
     if (ok)
         ctl_show(ctl, &alarm_printer, &disarmed);
-    protobuf_c_message_free_unpacked(listed, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
@@ -89,22 +89,16 @@ static enum ctl_exit alarm_disarm_run(struct ctl *ctl)
 
 static bool defrag_one(struct ctl *ctl, struct slice endpoint)
 {
+    CTL_ARENA(arena);
     struct client *client = NULL;
     struct ctl_error error;
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
     char took[DURATION_TEXT_BYTES];
     Etcdserverpb__DefragmentRequest request = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
     uint64_t start_ms = clock_now_ms();
-    bool ok = ctl_client_open(ctl, &endpoint, 1, &client, &error);
-    if (ok &&
-        !client_call(client, &client_maintenance_defragment, &request.base, &response, &why)) {
-        ctl_error_of_call(&why, &error);
-        ok = false;
-    }
+    bool ok = ctl_client_open(ctl, &endpoint, 1, &client, &error) &&
+              ctl_ask(client, &client_maintenance_defragment, &request.base, &arena, &error);
     duration_format(took, (clock_now_ms() - start_ms) * 1000000);
     if (ok) {
-        protobuf_c_message_free_unpacked(response, NULL);
         fprintf(ctl->out, "Finished defragmenting etcd member[%.*s]. took %s\n", (int)endpoint.size,
                 (const char *)endpoint.data, took);
     } else {
@@ -118,21 +112,19 @@ static bool defrag_one(struct ctl *ctl, struct slice endpoint)
 /* Defragments one endpoint at a time, so that the others keep serving. */
 static enum ctl_exit defrag_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
     struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
     size_t count = 0;
-    ProtobufCMessage *members = NULL;
     enum ctl_exit code = CTL_EXIT_SUCCESS;
     if (ctl_flag_is_given(&ctl->args, &ctl_offline_data_dir_flag))
         return ctl_offline_run(ctl);
-    if (!ctl_endpoints_choose(ctl, endpoints, &count, &members, &error))
+    if (!ctl_endpoints_choose(ctl, endpoints, &count, &arena, &error))
         code = ctl_report(ctl, &error);
     for (size_t i = 0; i < count; i++) {
         if (!defrag_one(ctl, endpoints[i]))
             code = CTL_EXIT_ERROR;
     }
-    if (members != NULL)
-        protobuf_c_message_free_unpacked(members, NULL);
     return code;
 }
 

@@ -94,24 +94,21 @@ static bool list_fill(const struct ctl *ctl, void *request, struct ctl_error *re
 /* The control socket lists the members even without a leader, which must then not be waited for. */
 static bool has_leader(struct client *client)
 {
+    CTL_ARENA(arena);
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    ProtobufCMessage *response;
     struct client_error ignored;
-    if (!client_call(client, &client_maintenance_status, &request.base, &response, &ignored))
-        return false;
-    bool has = ((Etcdserverpb__StatusResponse *)response)->leader != 0;
-    protobuf_c_message_free_unpacked(response, NULL);
-    return has;
+    const Etcdserverpb__StatusResponse *r =
+        client_ask(client, &client_maintenance_status, &request.base, &arena, &ignored);
+    return r && r->leader != 0;
 }
 
 /* Spares are not members, and scripts parse the list, so they go to stderr. Only the leader knows
  * them, which a serializable request must not need. */
 static void spares_print(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error ignored;
-    struct client_error unread;
     struct client *client;
-    Holdfastpb__ClusterStateResponse *state;
     bool is_serializable = true;
     if (ctl->alias || (ctl->format != CTL_SIMPLE && ctl->format != CTL_TABLE) ||
         !ctl_consistency_parse(ctl_flag_slice(&ctl->args, &consistency_flag), &is_serializable,
@@ -119,10 +116,11 @@ static void spares_print(struct ctl *ctl)
         is_serializable ||
         !ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, &ignored))
         return;
-    if (has_leader(client) && ctl_state_read(client, &state, &unread)) {
+    const Holdfastpb__ClusterStateResponse *state =
+        has_leader(client) ? ctl_state_read(client, &arena, &ignored) : NULL;
+    if (state) {
         fflush(ctl->out);
         ctl_state_print_spares(ctl->errors, state);
-        protobuf_c_message_free_unpacked(&state->base, NULL);
     }
     client_close(client);
 }

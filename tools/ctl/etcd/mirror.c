@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/arena.h"
+#include "tools/ctl/cli/pager.h"
 #include "tools/ctl/cli/password.h"
 #include "tools/ctl/cli/watcher.h"
 #include "tools/ctl/commands.h"
@@ -71,23 +72,18 @@ static void mirror_report(struct mirror *m)
 
 static bool transaction_send(struct mirror *m, struct ctl_error *ret_error)
 {
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     request.success = m->ops;
     request.n_success = m->op_count;
     if (m->op_count == 0)
         return true;
     m->op_count = 0;
-    bool ok = client_call(m->to, &client_kv_txn, &request.base, &response, &why);
+    bool ok = ctl_ask(m->to, &client_kv_txn, &request.base, &arena, ret_error);
     arena_reset(&m->arena);
-    if (!ok) {
-        ctl_error_of_call(&why, ret_error);
-        return false;
-    }
-    protobuf_c_message_free_unpacked(response, NULL);
-    mirror_report(m);
-    return true;
+    if (ok)
+        mirror_report(m);
+    return ok;
 }
 
 /* Translates a key by replacing the source prefix with the destination prefix. */
@@ -137,54 +133,30 @@ static bool op_add(struct mirror *m, ProtobufCBinaryData key, const ProtobufCBin
 
 /* ---- initial copy ---- */
 
-/* Copies a page of keys, starting at `first`. It reads at the mirror's revision, which the first
- * page sets. */
-static bool page_copy(struct mirror *m, ProtobufCBinaryData first, uint8_t **ret_next,
-                      size_t *ret_next_size, struct ctl_error *ret_error)
+/* Reads at the mirror's revision, which the first page sets. */
+static bool page_copy(struct mirror *m, struct ctl_pager *pager, struct ctl_error *ret_error)
 {
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = first;
-    request.range_end = pb_of_slice(m->range_end);
-    request.limit = PAGE_KEYS;
-    request.revision = m->revision;
-    *ret_next = NULL;
-    if (!client_call(m->from, &client_kv_range, &request.base, &response, &why)) {
-        ctl_error_of_call(&why, ret_error);
+    CTL_ARENA(arena);
+    pager->request.revision = m->revision;
+    const Etcdserverpb__RangeResponse *r = ctl_pager_read(pager, m->from, &arena, ret_error);
+    if (!r)
         return false;
-    }
-    const Etcdserverpb__RangeResponse *r = (const void *)response;
     m->revision = m->revision == 0 ? r->header->revision : m->revision;
     bool ok = true;
     for (size_t i = 0; i < r->n_kvs && ok; i++)
         ok = op_add(m, r->kvs[i]->key, &r->kvs[i]->value, ret_error);
-    if (ok && r->more && r->n_kvs > 0) {
-        ProtobufCBinaryData last = r->kvs[r->n_kvs - 1]->key;
-        *ret_next = calloc(1, last.len + 1); /* the first key after the last one of the page */
-        *ret_next_size = last.len + 1;
-        if (*ret_next != NULL)
-            memcpy(*ret_next, last.data, last.len);
-        else
-            ok = ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
-    }
-    protobuf_c_message_free_unpacked(response, NULL);
     return ok && transaction_send(m, ret_error);
 }
 
 static bool keys_copy(struct mirror *m, struct ctl_error *ret_error)
 {
     static const uint8_t lowest[1] = { 0 };
-    uint8_t *next = NULL;
-    size_t next_size = 0;
     struct slice first = m->prefix.size > 0 ? m->prefix : slice_of(lowest, 1);
-    bool ok = page_copy(m, pb_of_slice(first), &next, &next_size, ret_error);
-    while (ok && next != NULL) {
-        uint8_t *at = next;
-        ok = page_copy(m, (ProtobufCBinaryData){ .len = next_size, .data = at }, &next, &next_size,
-                       ret_error);
-        free(at);
-    }
+    struct ctl_pager pager = ctl_pager_of(first, m->range_end, PAGE_KEYS);
+    bool ok = true;
+    while (ok && pager.has_more)
+        ok = page_copy(m, &pager, ret_error);
+    ctl_pager_done(&pager);
     return ok;
 }
 

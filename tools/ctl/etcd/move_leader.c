@@ -23,19 +23,18 @@ static bool id_read(struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_err
 /* Returns a client for the endpoint if it is the leader, or else NULL. */
 static struct client *leader_client(struct ctl *ctl, size_t i, uint64_t *ret_leader)
 {
+    CTL_ARENA(arena);
     struct client *client = NULL;
     struct ctl_error error;
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
     if (!ctl_client_open(ctl, &ctl->args.endpoints[i], 1, &client, &error))
         return NULL;
     bool leads = false;
-    if (client_call(client, &client_maintenance_status, &request.base, &response, &why)) {
-        const Etcdserverpb__StatusResponse *status = (const Etcdserverpb__StatusResponse *)response;
+    const Etcdserverpb__StatusResponse *status =
+        ctl_ask(client, &client_maintenance_status, &request.base, &arena, &error);
+    if (status) {
         leads = status->leader != 0 && status->header->member_id == status->leader;
         *ret_leader = status->leader;
-        protobuf_c_message_free_unpacked(response, NULL);
     }
     if (leads)
         return client;
@@ -76,6 +75,7 @@ static const struct ctl_printer moved_printer = { {
 /* Only the leader can transfer leadership, so search the endpoints for it, as etcdctl does. */
 static enum ctl_exit move_leader_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error = { 0 };
     Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
     uint64_t leader = 0;
@@ -87,17 +87,13 @@ static enum ctl_exit move_leader_run(struct ctl *ctl)
     if (!client)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
                                  "no leader endpoint given among --endpoints");
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
-    bool ok = client_call(client, &client_maintenance_move_leader, &request.base, &response, &why);
-    if (!ok)
-        ctl_error_of_call(&why, &error);
+    ProtobufCMessage *response =
+        ctl_ask(client, &client_maintenance_move_leader, &request.base, &arena, &error);
     client_close(client);
-    if (!ok)
+    if (!response)
         return ctl_report(ctl, &error);
     ctl_show(ctl, &moved_printer,
              &(struct moved){ .from = leader, .to = request.targetid, .response = response });
-    protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
 

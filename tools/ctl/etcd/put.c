@@ -45,10 +45,10 @@ bool ctl_put_parse(const struct ctl_args *args, struct ctl_put_request *ret_put,
 
 static enum ctl_exit put_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
     struct ctl_put_request put;
     uint8_t *input = NULL;
-    ProtobufCMessage *response = NULL;
     bool ok =
         ctl_put_parse(&ctl->args, &put, &error) && ctl_printer_check(ctl, &ctl_printer_put, &error);
     if (ok && put.wants_input) {
@@ -58,12 +58,12 @@ static enum ctl_exit put_run(struct ctl *ctl)
         if (!ok)
             ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", usage_error);
     }
-    ok = ok && ctl_call(ctl, &client_kv_put, &put.request.base, &response, &error);
+    const void *response =
+        ok ? ctl_call(ctl, &client_kv_put, &put.request.base, &arena, &error) : NULL;
     free(input);
-    if (!ok)
+    if (!response)
         return ctl_report(ctl, &error);
     ctl_show(ctl, &ctl_printer_put, response);
-    protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
 

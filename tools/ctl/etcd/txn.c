@@ -70,9 +70,9 @@ static bool txn_read(const struct ctl *ctl, struct ctl_txn *txn, struct ctl_erro
 
 static enum ctl_exit run_txn(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
     struct ctl_txn txn;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     if (ctl->args.argument_count != 0)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "txn command does not accept argument");
@@ -84,12 +84,11 @@ static enum ctl_exit run_txn(struct ctl *ctl)
     request.n_success = txn.success.count;
     request.failure = txn.failure.items;
     request.n_failure = txn.failure.count;
-    ok = ok && ctl_call(ctl, &client_kv_txn, &request.base, &response, &error);
+    const void *response = ok ? ctl_call(ctl, &client_kv_txn, &request.base, &arena, &error) : NULL;
     ctl_txn_done(&txn);
-    if (!ok)
+    if (!response)
         return ctl_report(ctl, &error);
     ctl_show(ctl, &ctl_printer_txn, response);
-    protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
 

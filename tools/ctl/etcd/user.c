@@ -184,39 +184,40 @@ static enum ctl_exit show_details(struct ctl *ctl, const Etcdserverpb__AuthUserG
 {
     fprintf(ctl->out, "User: %s\n", ctl_argument(ctl, 0));
     for (size_t i = 0; i < user->n_roles; i++) {
+        CTL_ARENA(arena);
         struct ctl_error error;
-        ProtobufCMessage *role = NULL;
         Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
         request.role = user->roles[i];
         fputc('\n', ctl->out);
-        if (!ctl_call(ctl, &client_auth_role_get, &request.base, &role, &error))
+        const Etcdserverpb__AuthRoleGetResponse *role =
+            ctl_call(ctl, &client_auth_role_get, &request.base, &arena, &error);
+        if (!role)
             return ctl_report(ctl, &error);
-        ctl_print_role(ctl, user->roles[i], (const void *)role);
-        protobuf_c_message_free_unpacked(role, NULL);
+        ctl_print_role(ctl, user->roles[i], role);
     }
     return CTL_EXIT_SUCCESS;
 }
 
 static enum ctl_exit get_run(struct ctl *ctl)
 {
+    CTL_ARENA(arena);
     struct ctl_error error;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
     bool ok =
         ctl->args.argument_count == 1 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "user get command requires user name as its argument");
     if (ok)
         request.name = pb_string(ctl_argument(ctl, 0));
-    if (!ok || !ctl_printer_check(ctl, &get_printer, &error) ||
-        !ctl_call(ctl, &client_auth_user_get, &request.base, &response, &error))
+    if (!ok || !ctl_printer_check(ctl, &get_printer, &error))
         return ctl_report(ctl, &error);
-    enum ctl_exit code = CTL_EXIT_SUCCESS;
+    const Etcdserverpb__AuthUserGetResponse *response =
+        ctl_call(ctl, &client_auth_user_get, &request.base, &arena, &error);
+    if (!response)
+        return ctl_report(ctl, &error);
     if (ctl_flag_bool(&ctl->args, &detail_flag))
-        code = show_details(ctl, (const void *)response);
-    else
-        ctl_show(ctl, &get_printer, response);
-    protobuf_c_message_free_unpacked(response, NULL);
-    return code;
+        return show_details(ctl, response);
+    ctl_show(ctl, &get_printer, response);
+    return CTL_EXIT_SUCCESS;
 }
 
 static void list_simple(const struct ctl *ctl, const void *result)

@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/buffer.h"
 #include "client/methods.h"
+#include "tools/ctl/cli/pager.h"
 #include "tools/ctl/cli/text.h"
 
 #define DEFINITIONS "apiextensions.k8s.io/customresourcedefinitions"
@@ -266,29 +267,17 @@ static bool is_rebound(const struct object *volume, const struct object *live)
              slice_equal(live->claim_namespace, volume->claim_namespace));
 }
 
-/* The caller frees the response. */
-static bool range_read(struct selection *s, const Etcdserverpb__RangeRequest *request,
-                       Etcdserverpb__RangeResponse **ret_response, struct ctl_error *ret_error)
-{
-    ProtobufCMessage *message;
-    struct client_error why;
-    if (!client_call(s->client, &client_kv_range, &request->base, &message, &why)) {
-        ctl_error_of_call(&why, ret_error);
-        return false;
-    }
-    *ret_response = (Etcdserverpb__RangeResponse *)message;
-    return true;
-}
-
 /* Reads the candidate's key from the cluster, once, and sets the verdict if it exists. */
 static bool live_read(struct selection *s, struct candidate *c, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    Etcdserverpb__RangeResponse *response;
     if (c->is_read)
         return true;
     request.key = pb_of_slice(c->key);
-    if (!range_read(s, &request, &response, ret_error))
+    const Etcdserverpb__RangeResponse *response =
+        ctl_ask(s->client, &client_kv_range, &request.base, &arena, ret_error);
+    if (!response)
         return false;
     c->is_read = true;
     if (response->n_kvs > 0) {
@@ -304,7 +293,6 @@ static bool live_read(struct selection *s, struct candidate *c, struct ctl_error
                      : live.is_terminating ? VERDICT_LIVE_TERMINATING
                                            : VERDICT_EXISTS;
     }
-    protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
 }
 
@@ -399,32 +387,27 @@ static bool live_services_visit(struct addresses *a, struct ctl_error *ret_error
 {
     struct selection *s = a->selection;
     const struct slice prefix = key_join(s, s->root, slice_of_text(SERVICES "/"));
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = pb_of_slice(prefix);
-    request.range_end = pb_of_slice(key_join(s, s->root, slice_of_text(SERVICES "0")));
-    request.limit = SERVICE_PAGE_KEYS;
-    for (bool has_more = true; has_more;) {
-        Etcdserverpb__RangeResponse *response;
-        if (request.key.len == 0 || request.range_end.len == 0)
-            return out_of_memory(ret_error);
-        if (!range_read(s, &request, &response, ret_error))
-            return false;
-        has_more = response->more && response->n_kvs > 0;
-        for (size_t i = 0; i < response->n_kvs; i++) {
-            struct slice key = slice_of_pb(response->kvs[i]->key);
-            struct slice value = slice_of_pb(response->kvs[i]->value);
+    const struct slice end = key_join(s, s->root, slice_of_text(SERVICES "0"));
+    struct ctl_pager pager = ctl_pager_of(prefix, end, SERVICE_PAGE_KEYS);
+    bool ok = (prefix.size > 0 && end.size > 0) || out_of_memory(ret_error);
+    while (ok && pager.has_more) {
+        CTL_ARENA(arena);
+        const Etcdserverpb__RangeResponse *page =
+            ctl_pager_read(&pager, s->client, &arena, ret_error);
+        ok = page != NULL;
+        for (size_t i = 0; ok && i < page->n_kvs; i++) {
+            struct slice key = slice_of_pb(page->kvs[i]->key);
+            struct slice value = slice_of_pb(page->kvs[i]->value);
             if (slice_has_prefix(key, prefix) && object_read(value).format == OBJECT_READABLE) {
                 a->holder = slice_of(key.data + prefix.size, key.size - prefix.size);
                 object_addresses(value, on_live_address, a);
             } else {
                 s->has_unreadable_service = true;
             }
-            if (i + 1 == response->n_kvs)
-                request.key = pb_of_slice(key_join(s, key, slice_of("", 1)));
         }
-        protobuf_c_message_free_unpacked(&response->base, NULL);
     }
-    return true;
+    ctl_pager_done(&pager);
+    return ok;
 }
 
 /* Our writes bypass the API server's allocators, and a second Service with the same address would
@@ -578,15 +561,16 @@ bool selection_refresh(struct selection *s, struct candidate *const *batch, size
 bool selection_is_deleted(struct selection *s, const struct candidate *c, bool *ret_is_deleted,
                           struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    Etcdserverpb__RangeResponse *response;
     request.key = pb_of_slice(c->key);
-    if (!range_read(s, &request, &response, ret_error))
+    const Etcdserverpb__RangeResponse *response =
+        ctl_ask(s->client, &client_kv_range, &request.base, &arena, ret_error);
+    if (!response)
         return false;
     *ret_is_deleted = response->n_kvs == 0 ||
                       response->kvs[0]->create_revision != c->put_revision ||
                       object_read(slice_of_pb(response->kvs[0]->value)).is_terminating;
-    protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
 }
 

@@ -8,26 +8,18 @@
 
 /* The responses of both clusters to one request. */
 struct responses {
-    ProtobufCMessage *source;
-    ProtobufCMessage *target;
+    const void *source;
+    const void *target;
 };
 
-static void responses_done(struct responses *r)
-{
-    protobuf_c_message_free_unpacked(r->source, NULL);
-    protobuf_c_message_free_unpacked(r->target, NULL);
-}
-
-/* Call responses_done afterwards, whatever the result. */
 static bool both_call(struct migration *m, const struct client_method *method,
-                      const ProtobufCMessage *request, struct responses *ret_responses,
-                      struct ctl_error *ret_error)
+                      const ProtobufCMessage *request, struct arena *arena,
+                      struct responses *ret_responses, struct ctl_error *ret_error)
 {
-    struct client_error why;
-    *ret_responses = (struct responses){ 0 };
-    return (migrate_call(m, m->source, method, request, &ret_responses->source, &why) &&
-            migrate_call(m, m->target, method, request, &ret_responses->target, &why)) ||
-           migrate_call_failed(&why, ret_error);
+    ret_responses->source = migrate_ask(m, m->source, method, request, arena, ret_error);
+    ret_responses->target =
+        ret_responses->source ? migrate_ask(m, m->target, method, request, arena, ret_error) : NULL;
+    return ret_responses->target != NULL;
 }
 
 static bool differs(const char *what, const char *name, struct ctl_error *ret_error)
@@ -50,28 +42,27 @@ static bool names_equal(char *const *a, size_t a_count, char *const *b, size_t b
 
 static bool user_check(struct migration *m, char *name, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct responses r;
     Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
     request.name = name;
-    bool ok = both_call(m, &client_auth_user_get, &request.base, &r, ret_error);
-    const Etcdserverpb__AuthUserGetResponse *a = (void *)r.source, *b = (void *)r.target;
-    ok = ok && (names_equal(a->roles, a->n_roles, b->roles, b->n_roles) ||
-                differs("the roles of user ", name, ret_error));
-    responses_done(&r);
-    return ok;
+    bool ok = both_call(m, &client_auth_user_get, &request.base, &arena, &r, ret_error);
+    const Etcdserverpb__AuthUserGetResponse *a = r.source, *b = r.target;
+    return ok && (names_equal(a->roles, a->n_roles, b->roles, b->n_roles) ||
+                  differs("the roles of user ", name, ret_error));
 }
 
 static bool users_check(struct migration *m, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct responses r;
     Etcdserverpb__AuthUserListRequest request = ETCDSERVERPB__AUTH_USER_LIST_REQUEST__INIT;
-    bool ok = both_call(m, &client_auth_user_list, &request.base, &r, ret_error);
-    const Etcdserverpb__AuthUserListResponse *a = (void *)r.source, *b = (void *)r.target;
+    bool ok = both_call(m, &client_auth_user_list, &request.base, &arena, &r, ret_error);
+    const Etcdserverpb__AuthUserListResponse *a = r.source, *b = r.target;
     ok = ok && (names_equal(a->users, a->n_users, b->users, b->n_users) ||
                 differs("their users", "", ret_error));
     for (size_t i = 0; ok && i < a->n_users; i++)
         ok = user_check(m, a->users[i], ret_error);
-    responses_done(&r);
     return ok;
 }
 
@@ -100,30 +91,29 @@ static bool role_includes(const Etcdserverpb__AuthRoleGetResponse *role,
 /* The role `root` may do everything, and versions of etcd report that differently. */
 static bool role_check(struct migration *m, char *name, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct responses r;
     Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
     request.role = name;
     if (strcmp(name, "root") == 0)
         return true;
-    bool ok = both_call(m, &client_auth_role_get, &request.base, &r, ret_error);
-    const Etcdserverpb__AuthRoleGetResponse *a = (void *)r.source, *b = (void *)r.target;
-    ok = ok && ((role_includes(a, b) && role_includes(b, a)) ||
-                differs("the permissions of role ", name, ret_error));
-    responses_done(&r);
-    return ok;
+    bool ok = both_call(m, &client_auth_role_get, &request.base, &arena, &r, ret_error);
+    const Etcdserverpb__AuthRoleGetResponse *a = r.source, *b = r.target;
+    return ok && ((role_includes(a, b) && role_includes(b, a)) ||
+                  differs("the permissions of role ", name, ret_error));
 }
 
 static bool roles_check(struct migration *m, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct responses r;
     Etcdserverpb__AuthRoleListRequest request = ETCDSERVERPB__AUTH_ROLE_LIST_REQUEST__INIT;
-    bool ok = both_call(m, &client_auth_role_list, &request.base, &r, ret_error);
-    const Etcdserverpb__AuthRoleListResponse *a = (void *)r.source, *b = (void *)r.target;
+    bool ok = both_call(m, &client_auth_role_list, &request.base, &arena, &r, ret_error);
+    const Etcdserverpb__AuthRoleListResponse *a = r.source, *b = r.target;
     ok = ok && (names_equal(a->roles, a->n_roles, b->roles, b->n_roles) ||
                 differs("their roles", "", ret_error));
     for (size_t i = 0; ok && i < a->n_roles; i++)
         ok = role_check(m, a->roles[i], ret_error);
-    responses_done(&r);
     return ok;
 }
 
@@ -133,9 +123,10 @@ static bool roles_check(struct migration *m, struct ctl_error *ret_error)
 static bool status_probe(struct migration *m, struct client *client, bool *ret_is_enabled,
                          struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct client_error why = { 0 };
     Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-    IGNORE(migrate_call(m, client, &client_auth_authenticate, &request.base, NULL, &why),
+    IGNORE(migrate_call(m, client, &client_auth_authenticate, &request.base, &arena, &why),
            "it always fails");
     *ret_is_enabled = strcmp(why.message, etcd_error_text(ETCD_E_AUTH_FAILED)) == 0;
     return *ret_is_enabled || strcmp(why.message, etcd_error_text(ETCD_E_AUTH_NOT_ENABLED)) == 0 ||
@@ -145,14 +136,15 @@ static bool status_probe(struct migration *m, struct client *client, bool *ret_i
 static bool status_get(struct migration *m, struct client *client, bool *ret_is_enabled,
                        struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct client_error why;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
-    if (!migrate_call(m, client, &client_auth_status, &request.base, &response, &why))
+    const Etcdserverpb__AuthStatusResponse *response =
+        migrate_call(m, client, &client_auth_status, &request.base, &arena, &why);
+    if (!response)
         return why.code == GRPC_UNIMPLEMENTED ? status_probe(m, client, ret_is_enabled, ret_error)
                                               : migrate_call_failed(&why, ret_error);
-    *ret_is_enabled = ((const Etcdserverpb__AuthStatusResponse *)response)->enabled;
-    protobuf_c_message_free_unpacked(response, NULL);
+    *ret_is_enabled = response->enabled;
     return true;
 }
 

@@ -78,8 +78,7 @@ static bool round_read(struct migration *m, struct round *round, struct client_w
         if (!client_watcher_next(watcher, UINT64_MAX, m->timer, &r, &why)) {
             if (migrate_should_retry(m, &why))
                 continue;
-            ctl_error_of_call(&why, ret_error);
-            return false;
+            return ctl_error_of_call(&why, ret_error);
         }
         if (r != NULL && r->canceled) {
             migrate_watch_canceled(r, ret_error);

@@ -32,11 +32,12 @@ static void batch_clear(struct migrate_changes *c)
 
 static bool send_replay(struct migration *m, size_t from, struct client_error *ret_why)
 {
+    CTL_ARENA(arena);
     struct migrate_changes *c = &m->changes;
     Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
     request.changes = c->items + from;
     request.n_changes = c->count - from;
-    return client_call(m->target, &migrate_replay_method, &request.base, NULL, ret_why);
+    return client_ask(m->target, &migrate_replay_method, &request.base, &arena, ret_why);
 }
 
 /* Sends plain transactions to an etcd target, which cannot check the revisions itself. */
@@ -44,13 +45,14 @@ static bool send_transactions(struct migration *m, size_t from, struct client_er
 {
     struct migrate_changes *c = &m->changes;
     for (size_t i = from; i < c->count; i++) {
-        ProtobufCMessage *response = NULL;
-        if (!client_call(m->target, &client_kv_txn, &c->items[i]->txn->base, &response, ret_why))
+        CTL_ARENA(arena);
+        const Etcdserverpb__TxnResponse *response =
+            client_ask(m->target, &client_kv_txn, &c->items[i]->txn->base, &arena, ret_why);
+        if (!response)
             return false;
-        int64_t revision = ((const Etcdserverpb__TxnResponse *)response)->header->revision;
-        if (!((const Etcdserverpb__TxnResponse *)response)->succeeded)
+        int64_t revision = response->header->revision;
+        if (!response->succeeded)
             migrate_compare_restart(&m->compare); /* an earlier attempt came first, or a client */
-        protobuf_c_message_free_unpacked(response, NULL);
         if (revision != c->items[i]->revision) {
             *ret_why = (struct client_error){
                 .code = GRPC_FAILED_PRECONDITION,
@@ -177,20 +179,18 @@ static bool delete_add(struct migrate_changes *c, Holdfastpb__Replay *change,
 static bool deletes_match(struct migration *m, const Holdfastpb__Replay *change, size_t wanted,
                           bool *ret_match, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     const Etcdserverpb__DeleteRangeRequest *del =
         change->txn->success[change->txn->n_success - 1]->request_delete_range;
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = del->key;
     request.range_end = del->range_end;
     request.count_only = true;
-    if (!migrate_call(m, m->target, &client_kv_range, &request.base, &response, &why)) {
-        ctl_error_of_call(&why, ret_error);
+    const Etcdserverpb__RangeResponse *response =
+        migrate_ask(m, m->target, &client_kv_range, &request.base, &arena, ret_error);
+    if (!response)
         return false;
-    }
-    *ret_match = (size_t)((const Etcdserverpb__RangeResponse *)response)->count == wanted;
-    protobuf_c_message_free_unpacked(response, NULL);
+    *ret_match = (size_t)response->count == wanted;
     return true;
 }
 

@@ -1,31 +1,12 @@
 /* Compares the keys of both clusters while replication continues. Each page is read from both at
  * the target's latest revision, where the target can count the remaining keys cheaply. */
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "tools/ctl/migrate/migrate.h"
 
 enum { PAGE_KEYS = 500, PRINTED_MAX = 20 };
 
 static const struct slice lowest_key = { (const uint8_t *)"", 1 };
-
-/* Reads the next page, up to but excluding `end`. An `end` of lowest_key means no upper bound. */
-static bool page_read(struct migration *m, struct client *client, struct slice end,
-                      Etcdserverpb__RangeResponse **ret_page, struct client_error *ret_why)
-{
-    const struct migrate_compare *c = &m->compare;
-    ProtobufCMessage *response = NULL;
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = pb_of_slice(c->next ? slice_of(c->next, c->next_size) : lowest_key);
-    request.range_end = pb_of_slice(end);
-    request.limit = PAGE_KEYS;
-    request.revision = c->revision;
-    if (!migrate_call(m, client, &client_kv_range, &request.base, &response, ret_why))
-        return false;
-    *ret_page = (Etcdserverpb__RangeResponse *)response;
-    return true;
-}
 
 static bool is_same(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b)
 {
@@ -39,15 +20,14 @@ static void print_difference(struct migration *m, ProtobufCBinaryData key, const
 {
     struct migrate_compare *c = &m->compare;
     if (c->different++ < PRINTED_MAX)
-        fprintf(m->ctl->out, "DIFFERENT at revision %" PRId64 ": %.*s %s\n", c->revision,
+        fprintf(m->ctl->out, "DIFFERENT at revision %" PRId64 ": %.*s %s\n", m->revision,
                 (int)key.len, (const char *)key.data, what);
 }
 
 /* Merges two pages in key order. Keys after the end of the shorter page are left for the next
  * one. */
 static void pages_compare(struct migration *m, const Etcdserverpb__RangeResponse *source_page,
-                          const Etcdserverpb__RangeResponse *target_page, size_t *ret_source,
-                          size_t *ret_target)
+                          const Etcdserverpb__RangeResponse *target_page)
 {
     size_t i = 0;
     size_t k = 0;
@@ -71,84 +51,53 @@ static void pages_compare(struct migration *m, const Etcdserverpb__RangeResponse
         k += order >= 0;
         m->compare.keys++;
     }
-    *ret_source = i;
-    *ret_target = k;
 }
 
-static void pass_end(struct migrate_compare *c)
+/* Reads the keys that the other cluster's `page` covers, up to the same limit. */
+static const Etcdserverpb__RangeResponse *counterpart_read(struct migration *m,
+                                                           struct client *client,
+                                                           const Etcdserverpb__RangeResponse *page,
+                                                           struct arena *arena,
+                                                           struct client_error *ret_why)
 {
-    free(c->next);
-    c->next = NULL;
-    c->revision = 0;
-}
-
-/* Moves the cursor past the last key that was compared. */
-static bool pass_advance(struct migrate_compare *c, const Etcdserverpb__RangeResponse *source_page,
-                         size_t i, const Etcdserverpb__RangeResponse *target_page, size_t k)
-{
-    const ProtobufCBinaryData *last = i > 0 ? &source_page->kvs[i - 1]->key : NULL;
-    if (k > 0 && (last == NULL ||
-                  slice_compare(slice_of_pb(target_page->kvs[k - 1]->key), slice_of_pb(*last)) > 0))
-        last = &target_page->kvs[k - 1]->key;
-    free(c->next);
-    c->next = NULL;
-    if (last == NULL || (i == source_page->n_kvs && k == target_page->n_kvs && !source_page->more &&
-                         !target_page->more)) {
-        c->passes++;
-        c->revision = 0;
-        return true;
-    }
-    c->next = calloc(1, last->len + 1);
-    if (c->next == NULL)
-        return false;
-    memcpy(c->next, last->data, last->len);
-    c->next_size = last->len + 1;
-    return true;
+    Etcdserverpb__RangeRequest request = m->compare.pager.request;
+    struct ctl_pager rest = { 0 };
+    if (!ctl_pager_advance(&rest, page))
+        return NULL;
+    if (rest.has_more)
+        request.range_end = rest.request.key;
+    const Etcdserverpb__RangeResponse *counterpart =
+        migrate_call(m, client, &client_kv_range, &request.base, arena, ret_why);
+    ctl_pager_done(&rest);
+    return counterpart;
 }
 
 /* etcd counts all keys up to the end of a range, even those beyond the limit. Holdfast is therefore
  * queried first, and etcd only up to the last key that Holdfast returned. */
-static bool pages_read(struct migration *m, Etcdserverpb__RangeResponse **ret_source,
-                       Etcdserverpb__RangeResponse **ret_target, struct client_error *ret_why)
-{
-    bool is_to_etcd = m->target_is_etcd;
-    Etcdserverpb__RangeResponse **first = is_to_etcd ? ret_source : ret_target;
-    if (!page_read(m, is_to_etcd ? m->source : m->target, lowest_key, first, ret_why))
-        return false;
-    struct slice end = lowest_key;
-    uint8_t *successor = NULL;
-    if ((*first)->more && (*first)->n_kvs > 0) {
-        ProtobufCBinaryData last = (*first)->kvs[(*first)->n_kvs - 1]->key;
-        successor = calloc(1, last.len + 1);
-        if (successor == NULL)
-            return false;
-        memcpy(successor, last.data, last.len);
-        end = slice_of(successor, last.len + 1);
-    }
-    bool ok = page_read(m, is_to_etcd ? m->target : m->source, end,
-                        is_to_etcd ? ret_target : ret_source, ret_why);
-    free(successor);
-    return ok;
-}
-
 static bool page_compare(struct migration *m, struct client_error *ret_why)
 {
+    CTL_ARENA(arena);
     struct migrate_compare *c = &m->compare;
-    Etcdserverpb__RangeResponse *source_page = NULL;
-    Etcdserverpb__RangeResponse *target_page = NULL;
-    size_t i = 0;
-    size_t k = 0;
-    c->revision = m->revision;
-    bool ok = pages_read(m, &source_page, &target_page, ret_why);
-    if (ok) {
-        pages_compare(m, source_page, target_page, &i, &k);
-        ok = pass_advance(c, source_page, i, target_page, k);
+    bool is_to_etcd = m->target_is_etcd;
+    c->pager.request.revision = m->revision;
+    const Etcdserverpb__RangeResponse *first =
+        migrate_call(m, is_to_etcd ? m->source : m->target, &client_kv_range,
+                     &c->pager.request.base, &arena, ret_why);
+    if (!first)
+        return false;
+    const Etcdserverpb__RangeResponse *second =
+        counterpart_read(m, is_to_etcd ? m->target : m->source, first, &arena, ret_why);
+    if (!second)
+        return false;
+    pages_compare(m, is_to_etcd ? first : second, is_to_etcd ? second : first);
+    /* If the limit cut the second page short, the comparison stopped at its end. */
+    if (!ctl_pager_advance(&c->pager, second->more ? second : first))
+        return false;
+    if (!c->pager.has_more) {
+        c->passes++;
+        ctl_pager_done(&c->pager);
     }
-    if (source_page != NULL)
-        protobuf_c_message_free_unpacked(&source_page->base, NULL);
-    if (target_page != NULL)
-        protobuf_c_message_free_unpacked(&target_page->base, NULL);
-    return ok;
+    return true;
 }
 
 bool migrate_compare_step(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
@@ -156,24 +105,20 @@ bool migrate_compare_step(struct migration *m, uint32_t budget_ms, struct ctl_er
     struct migrate_compare *c = &m->compare;
     struct client_error why = { .code = GRPC_RESOURCE_EXHAUSTED, .message = "out of memory" };
     uint64_t end_ms = clock_now_ms() + budget_ms;
-    if (c->revision == 0) {
-        c->revision = m->revision;
+    if (!c->pager.has_more) {
+        c->pager = ctl_pager_of(lowest_key, lowest_key, PAGE_KEYS); /* all keys */
         c->keys = 0;
     }
     bool ok;
     do
         ok = page_compare(m, &why);
-    while (ok && c->revision != 0 && clock_now_ms() < end_ms);
+    while (ok && c->pager.has_more && clock_now_ms() < end_ms);
     /* If the source has compacted the revision, the next step uses a newer one. */
-    if (!ok && why.code != GRPC_OUT_OF_RANGE) {
-        ctl_error_of_call(&why, ret_error);
-        return false;
-    }
-    return true;
+    return ok || why.code == GRPC_OUT_OF_RANGE || ctl_error_of_call(&why, ret_error);
 }
 
 void migrate_compare_restart(struct migrate_compare *c)
 {
-    pass_end(c);
+    ctl_pager_done(&c->pager);
     c->passes = 0;
 }

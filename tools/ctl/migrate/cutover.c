@@ -109,12 +109,13 @@ static void completion_print(const struct migration *m)
 static bool alarm_set(struct migration *m, Etcdserverpb__AlarmType type, bool is_on,
                       struct client_error *ret_why)
 {
+    CTL_ARENA(arena);
     Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
     request.memberid = (uint64_t)m->id;
     request.alarm = type;
     request.action = is_on ? ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE
                            : ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
-    return migrate_call(m, m->source, &client_maintenance_alarm, &request.base, NULL, ret_why);
+    return migrate_call(m, m->source, &client_maintenance_alarm, &request.base, &arena, ret_why);
 }
 
 /* Only CORRUPT makes etcd refuse deletes and lease revocations, including those of expired leases;
@@ -147,11 +148,12 @@ struct source_alarms {
 static bool source_alarms_get(struct migration *m, struct source_alarms *ret_alarms,
                               struct client_error *ret_why)
 {
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    if (!migrate_call(m, m->source, &client_maintenance_alarm, &request.base, &response, ret_why))
+    const Etcdserverpb__AlarmResponse *r =
+        migrate_call(m, m->source, &client_maintenance_alarm, &request.base, &arena, ret_why);
+    if (!r)
         return false;
-    const Etcdserverpb__AlarmResponse *r = (const Etcdserverpb__AlarmResponse *)response;
     *ret_alarms = (struct source_alarms){ .count = r->n_alarms };
     for (size_t i = 0; i < r->n_alarms; i++) {
         if (r->alarms[i]->alarm == ETCDSERVERPB__ALARM_TYPE__NOSPACE)
@@ -159,7 +161,6 @@ static bool source_alarms_get(struct migration *m, struct source_alarms *ret_ala
         ret_alarms->has_own_fence |= r->alarms[i]->memberid == (uint64_t)m->id;
         ret_alarms->has_foreign_fence |= !migrate_has_same_target(m, r->alarms[i]->memberid);
     }
-    protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
 
@@ -184,13 +185,14 @@ bool migrate_cutover_check(struct migration *m, struct ctl_error *ret_error)
  * empty range. Then reads the source's revision. */
 static bool fence_confirm(struct migration *m, int64_t *ret_revision, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct client_error why;
     Etcdserverpb__DeleteRangeRequest request = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     enum etcd_error refusal = m->cutover.source_is_etcd ? ETCD_E_CORRUPT : ETCD_E_READ_ONLY;
     request.key = request.range_end = pb_of_slice(slice_of_text("migrate"));
     if (!migrate_cutover_check(m, ret_error))
         return false;
-    if (migrate_call(m, m->source, &client_kv_delete_range, &request.base, NULL, &why))
+    if (migrate_call(m, m->source, &client_kv_delete_range, &request.base, &arena, &why))
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "the source still accepts deletes despite its alarm; run migrate again");
     if (strcmp(why.message, etcd_error_text(refusal)) != 0)
@@ -202,16 +204,16 @@ static bool fence_confirm(struct migration *m, int64_t *ret_revision, struct ctl
 
 bool migrate_source_check(struct migration *m, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct migrate_cutover *c = &m->cutover;
     Holdfastpb__ReplayResponse *source = NULL;
-    if (!migrate_state_get(m, m->source, &source, ret_error))
+    if (!migrate_state_get(m, m->source, &arena, &source, ret_error))
         return false;
     c->source_is_etcd = source == NULL;
     if (source == NULL)
         return true;
     bool is_unfinished = source->migration_id != 0 && source->cutover_revision == 0;
     c->source_reopen_id = source->cutover_revision != 0 ? source->migration_id : 0;
-    protobuf_c_message_free_unpacked(&source->base, NULL);
     return !is_unfinished || ctl_flag_bool(&m->ctl->args, &migrate_force_flag) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
                     "the source, %s, is itself the target of a migration that has not cut over, so "

@@ -61,30 +61,27 @@ static bool lease_grant(struct migration *m, int64_t id, int64_t ttl_s, struct c
            migrate_call_failed(&why, ret_error);
 }
 
-/* The caller frees the response. */
-static bool lease_query(struct migration *m, struct client *client, int64_t id, bool with_keys,
-                        Etcdserverpb__LeaseTimeToLiveResponse **ret_response,
-                        struct ctl_error *ret_error)
+static Etcdserverpb__LeaseTimeToLiveResponse *lease_query(struct migration *m,
+                                                          struct client *client, int64_t id,
+                                                          bool with_keys, struct arena *arena,
+                                                          struct ctl_error *ret_error)
 {
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__LeaseTimeToLiveRequest query = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
     query.id = id;
     query.keys = with_keys;
-    bool ok = migrate_call(m, client, &client_lease_time_to_live, &query.base, &response, &why);
-    *ret_response = (Etcdserverpb__LeaseTimeToLiveResponse *)response;
-    return ok || migrate_call_failed(&why, ret_error);
+    return migrate_ask(m, client, &client_lease_time_to_live, &query.base, arena, ret_error);
 }
 
 /* *ret_ttl_s is 0 if the cluster does not have the lease. */
 static bool ttl_get(struct migration *m, struct client *client, int64_t id, int64_t *ret_ttl_s,
                     struct ctl_error *ret_error)
 {
-    Etcdserverpb__LeaseTimeToLiveResponse *response;
-    if (!lease_query(m, client, id, false, &response, ret_error))
+    CTL_ARENA(arena);
+    Etcdserverpb__LeaseTimeToLiveResponse *response =
+        lease_query(m, client, id, false, &arena, ret_error);
+    if (!response)
         return false;
     *ret_ttl_s = response->grantedttl > 0 ? response->grantedttl : 0;
-    protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
 }
 
@@ -127,15 +124,14 @@ static bool lease_revoke(struct migration *m, int64_t id, struct ctl_error *ret_
 static bool lease_of_key(struct migration *m, ProtobufCBinaryData key, int64_t *ret_id,
                          struct ctl_error *ret_error)
 {
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = key;
-    if (!migrate_call(m, m->target, &client_kv_range, &request.base, &response, &why))
-        return migrate_call_failed(&why, ret_error);
-    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)response;
+    const Etcdserverpb__RangeResponse *r =
+        migrate_ask(m, m->target, &client_kv_range, &request.base, &arena, ret_error);
+    if (!r)
+        return false;
     *ret_id = r->n_kvs > 0 ? r->kvs[0]->lease : 0;
-    protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
 
@@ -161,18 +157,19 @@ static bool keys_match(Etcdserverpb__LeaseTimeToLiveResponse *lease, Mvccpb__Eve
 bool migrate_lease_replay_revoke(struct migration *m, Mvccpb__Event *const *events, size_t count,
                                  bool *ret_is_replayed, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct migrate_leases *l = &m->leases;
-    Etcdserverpb__LeaseTimeToLiveResponse *lease;
     int64_t id = 0;
     *ret_is_replayed = false;
     if (!lease_of_key(m, events[0]->kv->key, &id, ret_error))
         return false;
     if (lease_find(l, id) == NULL)
         return true;
-    if (!lease_query(m, m->target, id, true, &lease, ret_error))
+    Etcdserverpb__LeaseTimeToLiveResponse *lease =
+        lease_query(m, m->target, id, true, &arena, ret_error);
+    if (!lease)
         return false;
     *ret_is_replayed = keys_match(lease, events, count);
-    protobuf_c_message_free_unpacked(&lease->base, NULL);
     if (!*ret_is_replayed)
         return true;
     /* If the source only deleted the keys, the lease is granted again when it is next seen. */
@@ -247,21 +244,18 @@ static int compare_ids(const void *a, const void *b)
     return ((*one)->id > (*other)->id) - ((*one)->id < (*other)->id);
 }
 
-/* Lists a cluster's leases, sorted by ID. The caller frees the response. */
-static bool leases_list(struct migration *m, struct client *client,
-                        Etcdserverpb__LeaseLeasesResponse **ret_response,
-                        struct ctl_error *ret_error)
+/* Lists a cluster's leases, sorted by ID. */
+static const Etcdserverpb__LeaseLeasesResponse *leases_list(struct migration *m,
+                                                            struct client *client,
+                                                            struct arena *arena,
+                                                            struct ctl_error *ret_error)
 {
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
-    if (!migrate_call(m, client, &client_lease_leases, &request.base, &response, &why))
-        return migrate_call_failed(&why, ret_error);
-    Etcdserverpb__LeaseLeasesResponse *r = (Etcdserverpb__LeaseLeasesResponse *)response;
-    if (r->n_leases > 0)
+    Etcdserverpb__LeaseLeasesResponse *r =
+        migrate_ask(m, client, &client_lease_leases, &request.base, arena, ret_error);
+    if (r && r->n_leases > 0)
         qsort(r->leases, r->n_leases, sizeof *r->leases, compare_ids);
-    *ret_response = r;
-    return true;
+    return r;
 }
 
 /* A lease that still has keys is kept, because revoking it would create a revision. The source's
@@ -269,11 +263,12 @@ static bool leases_list(struct migration *m, struct client *client,
 static bool lease_revoke_if_unused(struct migration *m, int64_t id, bool *ret_is_kept,
                                    struct ctl_error *ret_error)
 {
-    Etcdserverpb__LeaseTimeToLiveResponse *lease;
-    if (!lease_query(m, m->target, id, true, &lease, ret_error))
+    CTL_ARENA(arena);
+    Etcdserverpb__LeaseTimeToLiveResponse *lease =
+        lease_query(m, m->target, id, true, &arena, ret_error);
+    if (!lease)
         return false;
     *ret_is_kept = lease->n_keys > 0;
-    protobuf_c_message_free_unpacked(&lease->base, NULL);
     return *ret_is_kept || lease_revoke(m, id, ret_error);
 }
 
@@ -300,8 +295,12 @@ static bool leases_revoke_missing(struct migration *m,
 
 static bool leases_reconcile(struct migration *m, struct ctl_error *ret_error)
 {
-    Etcdserverpb__LeaseLeasesResponse *source_list = NULL;
-    if (!migrate_changes_send(m, ret_error) || !leases_list(m, m->source, &source_list, ret_error))
+    CTL_ARENA(arena);
+    if (!migrate_changes_send(m, ret_error))
+        return false;
+    const Etcdserverpb__LeaseLeasesResponse *source_list =
+        leases_list(m, m->source, &arena, ret_error);
+    if (!source_list)
         return false;
     bool ok = true;
     for (size_t i = 0; i < source_list->n_leases && ok; i++) {
@@ -309,7 +308,6 @@ static bool leases_reconcile(struct migration *m, struct ctl_error *ret_error)
         ok = lease_find(&m->leases, id) != NULL || lease_copy(m, id, ret_error);
     }
     ok = ok && leases_revoke_missing(m, source_list, ret_error);
-    protobuf_c_message_free_unpacked(&source_list->base, NULL);
     m->leases.reconcile_ms = clock_now_ms() + RECONCILE_MS;
     return ok;
 }
@@ -360,13 +358,14 @@ bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *re
 
 bool migrate_leases_load(struct migration *m, struct ctl_error *ret_error)
 {
-    Etcdserverpb__LeaseLeasesResponse *target_list = NULL;
-    if (!leases_list(m, m->target, &target_list, ret_error))
+    CTL_ARENA(arena);
+    const Etcdserverpb__LeaseLeasesResponse *target_list =
+        leases_list(m, m->target, &arena, ret_error);
+    if (!target_list)
         return false;
     bool ok = true;
     for (size_t i = 0; i < target_list->n_leases && ok; i++)
         ok = lease_insert(&m->leases, target_list->leases[i]->id, ret_error);
-    protobuf_c_message_free_unpacked(&target_list->base, NULL);
     migrate_leases_renew(m);
     return ok;
 }

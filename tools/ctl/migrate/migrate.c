@@ -39,8 +39,7 @@ bool migrate_call_failed(const struct client_error *why, struct ctl_error *ret_e
             ret_error, CTL_EXIT_ERROR,
             "the target is out of space; raise --quota-backend-bytes or compact it, run "
             "`holdfastctl alarm disarm` on it, and run migrate again");
-    ctl_error_of_call(why, ret_error);
-    return false;
+    return ctl_error_of_call(why, ret_error);
 }
 
 bool migrate_should_retry(struct migration *m, const struct client_error *why)
@@ -55,17 +54,27 @@ bool migrate_should_retry(struct migration *m, const struct client_error *why)
     return true;
 }
 
-bool migrate_call(struct migration *m, struct client *client, const struct client_method *method,
-                  const ProtobufCMessage *request, ProtobufCMessage **ret_response,
-                  struct client_error *ret_why)
+void *migrate_call(struct migration *m, struct client *client, const struct client_method *method,
+                   const ProtobufCMessage *request, struct arena *arena,
+                   struct client_error *ret_why)
 {
     struct client_method retryable = *method;
     retryable.reads_only = true; /* lets the client back off and try all endpoints */
-    while (!client_call(client, &retryable, request, ret_response, ret_why)) {
-        if (!migrate_should_retry(m, ret_why))
-            return false;
-    }
-    return true;
+    void *response;
+    do
+        response = client_ask(client, &retryable, request, arena, ret_why);
+    while (!response && migrate_should_retry(m, ret_why));
+    return response;
+}
+
+void *migrate_ask(struct migration *m, struct client *client, const struct client_method *method,
+                  const ProtobufCMessage *request, struct arena *arena, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    void *response = migrate_call(m, client, method, request, arena, &why);
+    if (!response)
+        migrate_call_failed(&why, ret_error);
+    return response;
 }
 
 bool migrate_revision_get(struct migration *m, struct client *client, int64_t *ret_revision,
@@ -75,8 +84,7 @@ bool migrate_revision_get(struct migration *m, struct client *client, int64_t *r
     while (!ctl_revision_get(client, ret_revision, &why)) {
         if (migrate_should_retry(m, &why))
             continue;
-        ctl_error_of_call(&why, ret_error);
-        return false;
+        return ctl_error_of_call(&why, ret_error);
     }
     return true;
 }
@@ -181,8 +189,7 @@ static bool follow(struct migration *m, struct client_watcher *watcher, struct c
         if (!is_read) {
             if (migrate_should_retry(m, &why))
                 continue; /* the watcher resumes where it left off */
-            ctl_error_of_call(&why, ret_error);
-            return false;
+            return ctl_error_of_call(&why, ret_error);
         }
         bool ok = r == NULL     ? on_idle(m, ret_error)
                   : r->canceled ? migrate_watch_canceled(r, ret_error)
@@ -254,8 +261,9 @@ static bool target_admits(const struct migration *m, const Holdfastpb__ReplayRes
 /* Checks what it can before the claim, which ends any run that is still replicating. */
 static bool target_open(struct migration *m, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Holdfastpb__ReplayResponse *state = NULL;
-    if (!migrate_state_get(m, m->target, &state, ret_error))
+    if (!migrate_state_get(m, m->target, &arena, &state, ret_error))
         return false;
     m->target_is_etcd = state == NULL;
     bool ok = target_admits(m, state, ret_error) && migrate_id_choose(m, state, ret_error) &&
@@ -264,9 +272,7 @@ static bool target_open(struct migration *m, struct ctl_error *ret_error)
               copy_check(m, ret_error);
     if (state == NULL)
         return ok;
-    ok = ok && migrate_target_claim(m, state, ret_error) && revisions_read(m, ret_error);
-    protobuf_c_message_free_unpacked(&state->base, NULL);
-    return ok;
+    return ok && migrate_target_claim(m, state, ret_error) && revisions_read(m, ret_error);
 }
 
 static bool migration_open(struct migration *m, struct ctl_error *ret_error)

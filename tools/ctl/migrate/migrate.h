@@ -19,6 +19,7 @@
 #include "client/stream.h"
 #include "operations.pb-c.h"
 #include "tools/ctl/cli/output.h"
+#include "tools/ctl/cli/pager.h"
 #include "tools/ctl/cli/run.h"
 #include "watch.pb-c.h"
 
@@ -49,12 +50,10 @@ struct migrate_leases {
 
 /* State of the page-by-page comparison of both clusters. */
 struct migrate_compare {
-    int64_t revision; /* of the last page; 0: no pass in progress */
-    uint8_t *next;    /* first key of the next page; owned */
-    size_t next_size;
-    uint64_t keys;      /* compared in this pass */
-    uint64_t passes;    /* completed */
-    uint64_t different; /* differing keys, over all passes */
+    struct ctl_pager pager; /* has_more while a pass is in progress */
+    uint64_t keys;          /* compared in this pass */
+    uint64_t passes;        /* completed */
+    uint64_t different;     /* differing keys, over all passes */
 };
 
 enum migrate_phase {
@@ -93,13 +92,17 @@ struct migration {
     struct migrate_compare compare;
 };
 
-/* Like client_call, but retries while the cluster is unreachable, so the request may execute
+/* Like client_ask, but retries while the cluster is unreachable, so the request may execute
  * twice. */
-bool migrate_call(struct migration *m, struct client *client, const struct client_method *method,
-                  const ProtobufCMessage *request, ProtobufCMessage **ret_response,
-                  struct client_error *ret_why) MUST_USE;
+void *migrate_call(struct migration *m, struct client *client, const struct client_method *method,
+                   const ProtobufCMessage *request, struct arena *arena,
+                   struct client_error *ret_why) MUST_USE;
 /* Converts the error of a call. Returns false. */
 bool migrate_call_failed(const struct client_error *why, struct ctl_error *ret_error);
+/* migrate_call, followed by migrate_call_failed if it fails. */
+void *migrate_ask(struct migration *m, struct client *client, const struct client_method *method,
+                  const ProtobufCMessage *request, struct arena *arena, struct ctl_error *ret_error)
+    MUST_USE;
 /* Returns true if the error is transient and this run should continue, after printing it and
  * renewing the leases. */
 bool migrate_should_retry(struct migration *m, const struct client_error *why) MUST_USE;
@@ -115,9 +118,8 @@ bool migrate_watch_canceled(const Etcdserverpb__WatchResponse *response,
 /* Operations/Replay. Without changes it reads a cluster's migration state; etcd lacks it. */
 extern const struct client_method migrate_replay_method;
 
-/* Reads the migration state of a cluster, or sets *ret_state to NULL if that is etcd. The caller
- * frees it. */
-bool migrate_state_get(struct migration *m, struct client *client,
+/* Reads the migration state of a cluster, or sets *ret_state to NULL if that is etcd. */
+bool migrate_state_get(struct migration *m, struct client *client, struct arena *arena,
                        Holdfastpb__ReplayResponse **ret_state, struct ctl_error *ret_error)
     MUST_USE;
 /* Chooses m->id. All runs against one target share its upper half, so the source's alarms show

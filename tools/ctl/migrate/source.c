@@ -33,14 +33,15 @@ bool ctl_source_of(const struct ctl *ctl, struct ctl *ret_source, struct ctl_err
 
 bool ctl_revision_get(struct client *client, int64_t *ret_revision, struct client_error *ret_error)
 {
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = pb_of_slice(slice_of(all_keys, 1));
     request.count_only = true;
-    if (!client_call(client, &client_kv_range, &request.base, &response, ret_error))
+    const Etcdserverpb__RangeResponse *response =
+        client_ask(client, &client_kv_range, &request.base, &arena, ret_error);
+    if (!response)
         return false;
-    *ret_revision = ((const Etcdserverpb__RangeResponse *)response)->header->revision;
-    protobuf_c_message_free_unpacked(response, NULL);
+    *ret_revision = response->header->revision;
     return true;
 }
 
@@ -60,22 +61,24 @@ bool ctl_revision_read(const struct ctl *ctl, int64_t *ret_revision, struct ctl_
 bool ctl_writes_stop(struct client *client, Etcdserverpb__AlarmType type, int64_t *ret_revision,
                      struct client_error *ret_error)
 {
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
     Etcdserverpb__AlarmRequest alarm = ETCDSERVERPB__ALARM_REQUEST__INIT;
     struct client_method activate = client_maintenance_alarm;
     activate.reads_only = true; /* idempotent */
-    if (!client_call(client, &client_maintenance_status, &status.base, &response, ret_error))
+    const Etcdserverpb__StatusResponse *member =
+        client_ask(client, &client_maintenance_status, &status.base, &arena, ret_error);
+    if (!member)
         return false;
-    alarm.memberid = ((const Etcdserverpb__StatusResponse *)response)->header->member_id;
+    alarm.memberid = member->header->member_id;
     alarm.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
     alarm.alarm = type;
-    protobuf_c_message_free_unpacked(response, NULL);
-    if (!client_call(client, &activate, &alarm.base, &response, ret_error))
+    const Etcdserverpb__AlarmResponse *response =
+        client_ask(client, &activate, &alarm.base, &arena, ret_error);
+    if (!response)
         return false;
-    bool is_on = ((const Etcdserverpb__AlarmResponse *)response)->n_alarms > 0;
-    *ret_revision = ((const Etcdserverpb__AlarmResponse *)response)->header->revision;
-    protobuf_c_message_free_unpacked(response, NULL);
+    bool is_on = response->n_alarms > 0;
+    *ret_revision = response->header->revision;
     if (!is_on) {
         *ret_error =
             (struct client_error){ .code = GRPC_FAILED_PRECONDITION,

@@ -22,30 +22,26 @@ const struct client_method migrate_replay_method = {
 
 /* ---- the fencing token ---- */
 
-bool migrate_state_get(struct migration *m, struct client *client,
+bool migrate_state_get(struct migration *m, struct client *client, struct arena *arena,
                        Holdfastpb__ReplayResponse **ret_state, struct ctl_error *ret_error)
 {
     struct client_error why;
-    ProtobufCMessage *response = NULL;
     Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
-    if (!migrate_call(m, client, &migrate_replay_method, &request.base, &response, &why) &&
-        why.code != GRPC_UNIMPLEMENTED)
-        return migrate_call_failed(&why, ret_error);
-    *ret_state = (Holdfastpb__ReplayResponse *)response;
-    return true;
+    *ret_state = migrate_call(m, client, &migrate_replay_method, &request.base, arena, &why);
+    return *ret_state || why.code == GRPC_UNIMPLEMENTED || migrate_call_failed(&why, ret_error);
 }
 
 /* etcd keeps no state for a migration, so its cluster ID has to identify it. */
 static bool etcd_cluster_id_get(struct migration *m, uint64_t *ret_id, struct ctl_error *ret_error)
 {
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    if (!migrate_call(m, m->target, &client_maintenance_status, &request.base, &response, &why))
-        return migrate_call_failed(&why, ret_error);
-    const Etcdserverpb__ResponseHeader *header = ((Etcdserverpb__StatusResponse *)response)->header;
+    const Etcdserverpb__StatusResponse *response =
+        migrate_ask(m, m->target, &client_maintenance_status, &request.base, &arena, ret_error);
+    if (!response)
+        return false;
+    const Etcdserverpb__ResponseHeader *header = response->header;
     *ret_id = header != NULL ? header->cluster_id : 0;
-    protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
 
@@ -68,13 +64,14 @@ bool migrate_target_change(struct migration *m, Holdfastpb__Replay *step,
                            const struct client_method *etcd_method,
                            const ProtobufCMessage *etcd_request, struct client_error *ret_why)
 {
+    CTL_ARENA(arena);
     Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
     if (m->target_is_etcd)
-        return migrate_call(m, m->target, etcd_method, etcd_request, NULL, ret_why);
+        return migrate_call(m, m->target, etcd_method, etcd_request, &arena, ret_why);
     step->migration_id = m->id;
     request.changes = &step;
     request.n_changes = 1;
-    return migrate_call(m, m->target, &migrate_replay_method, &request.base, NULL, ret_why);
+    return migrate_call(m, m->target, &migrate_replay_method, &request.base, &arena, ret_why);
 }
 
 bool migrate_target_claim(struct migration *m, const Holdfastpb__ReplayResponse *seen,
@@ -94,15 +91,15 @@ bool migrate_target_claim(struct migration *m, const Holdfastpb__ReplayResponse 
 
 bool migrate_is_superseded(struct migration *m)
 {
+    CTL_ARENA(arena);
     struct client_error why;
-    ProtobufCMessage *response = NULL;
     Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
-    if (m->holds_token && !m->is_superseded &&
-        client_call(m->target, &migrate_replay_method, &request.base, &response, &why)) {
-        int64_t id = ((const Holdfastpb__ReplayResponse *)response)->migration_id;
-        m->is_superseded = id != m->id && id != 0; /* 0: the target was recreated */
-        protobuf_c_message_free_unpacked(response, NULL);
-    }
+    if (!m->holds_token || m->is_superseded)
+        return m->is_superseded;
+    const Holdfastpb__ReplayResponse *r =
+        client_ask(m->target, &migrate_replay_method, &request.base, &arena, &why);
+    /* An ID of 0 means that the target was recreated. */
+    m->is_superseded = r && r->migration_id != m->id && r->migration_id != 0;
     return m->is_superseded;
 }
 
@@ -110,12 +107,12 @@ bool migrate_is_superseded(struct migration *m)
 
 static bool alarms_check(struct migration *m, struct ctl_error *ret_error)
 {
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    if (!migrate_call(m, m->target, &client_maintenance_alarm, &request.base, &response, &why))
-        return migrate_call_failed(&why, ret_error);
-    const Etcdserverpb__AlarmResponse *r = (const Etcdserverpb__AlarmResponse *)response;
+    const Etcdserverpb__AlarmResponse *r =
+        migrate_ask(m, m->target, &client_maintenance_alarm, &request.base, &arena, ret_error);
+    if (!r)
+        return false;
     bool ok = r->n_alarms == 0;
     if (!ok) {
         const ProtobufCEnumValue *type = protobuf_c_enum_descriptor_get_value(
@@ -125,7 +122,6 @@ static bool alarms_check(struct migration *m, struct ctl_error *ret_error)
                  "`holdfastctl alarm disarm` on the target, and run migrate again",
                  type != NULL ? type->name : "new kind of");
     }
-    protobuf_c_message_free_unpacked(response, NULL);
     return ok;
 }
 
@@ -139,24 +135,25 @@ struct usage {
 static bool usage_get(const struct migration *m, struct client *member, struct usage *ret_usage,
                       struct client_error *ret_why)
 {
-    ProtobufCMessage *response = NULL;
+    CTL_ARENA(arena);
     Holdfastpb__ReplayRequest state = HOLDFASTPB__REPLAY_REQUEST__INIT;
     Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
     if (m->target_is_etcd) {
-        if (!client_call(member, &client_maintenance_status, &status.base, &response, ret_why))
+        const Etcdserverpb__StatusResponse *r =
+            client_ask(member, &client_maintenance_status, &status.base, &arena, ret_why);
+        if (!r)
             return false;
-        const Etcdserverpb__StatusResponse *r = (const Etcdserverpb__StatusResponse *)response;
         *ret_usage =
             (struct usage){ (uint64_t)r->dbsize, r->dbsizequota > 0 ? (uint64_t)r->dbsizequota : 0,
                             r->header ? r->header->cluster_id : 0, 0 };
     } else {
-        if (!client_call(member, &migrate_replay_method, &state.base, &response, ret_why))
+        const Holdfastpb__ReplayResponse *r =
+            client_ask(member, &migrate_replay_method, &state.base, &arena, ret_why);
+        if (!r)
             return false;
-        const Holdfastpb__ReplayResponse *r = (const Holdfastpb__ReplayResponse *)response;
         *ret_usage = (struct usage){ r->used_bytes, r->quota_bytes,
                                      r->header ? r->header->cluster_id : 0, r->migration_id };
     }
-    protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
 
@@ -228,12 +225,13 @@ bool migrate_target_check(struct migration *m, bool all_endpoints, struct ctl_er
 static bool source_has_revision(struct migration *m, int64_t revision, bool *ret_has,
                                 struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct client_error why;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = pb_of_slice(slice_of("", 1));
     request.count_only = true;
     request.revision = revision;
-    *ret_has = migrate_call(m, m->source, &client_kv_range, &request.base, NULL, &why);
+    *ret_has = migrate_call(m, m->source, &client_kv_range, &request.base, &arena, &why);
     return *ret_has || strcmp(why.message, etcd_error_text(ETCD_E_COMPACTED)) == 0 ||
            migrate_call_failed(&why, ret_error);
 }

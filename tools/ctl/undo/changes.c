@@ -17,12 +17,6 @@ bool undo_too_large(struct ctl_error *ret_error)
                     "or use `restore --prefix`");
 }
 
-static bool call_failed(const struct client_error *why, struct ctl_error *ret_error)
-{
-    ctl_error_of_call(why, ret_error);
-    return false;
-}
-
 /* ---- the cluster's history ---- */
 
 static const char compacted[] = "the cluster has compacted the revisions that are needed";
@@ -101,7 +95,7 @@ static bool watch_read(struct client_stream *stream, int64_t revision, struct un
             client_stream_send(stream, &request.base, false);
             break;
         case CLIENT_STREAM_ENDED:
-            return call_failed(&why, ret_error);
+            return ctl_error_of_call(&why, ret_error);
         }
     }
     return ok;
@@ -117,7 +111,7 @@ bool undo_changes_update(struct client *client, struct undo_plan *p, struct ctl_
     if (now.revision <= p->known_revision)
         return true;
     if (!client_stream_open(client, &client_watch, &stream, &why))
-        return call_failed(&why, ret_error);
+        return ctl_error_of_call(&why, ret_error);
     bool ok = watch_read(stream, now.revision, p, ret_error);
     client_stream_close(stream);
     return ok;
@@ -127,11 +121,12 @@ bool undo_changes_update(struct client *client, struct undo_plan *p, struct ctl_
 static bool period_estimate(const struct ctl *ctl, struct undo_period period,
                             struct undo_scope *scope, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     const Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
-    ProtobufCMessage *message;
-    if (!ctl_call(ctl, &ctl_member_stats, &request.base, &message, ret_error))
+    const Holdfastpb__MemberStatsResponse *r =
+        ctl_call(ctl, &ctl_member_stats, &request.base, &arena, ret_error);
+    if (!r)
         return false;
-    const Holdfastpb__MemberStatsResponse *r = (const Holdfastpb__MemberStatsResponse *)message;
     bool has_start = period.since_ms == 0, has_end = period.until_ms == 0;
     for (size_t i = 0; i < r->n_samples && r->samples[i]->revision > 0; i++) {
         const Holdfastpb__Sample *s = r->samples[i];
@@ -144,7 +139,6 @@ static bool period_estimate(const struct ctl *ctl, struct undo_period period,
             s->revision < scope->last_revision)
             scope->last_revision = s->revision;
     }
-    protobuf_c_message_free_unpacked(message, NULL);
     if (!has_start || !has_end)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "without --repository, times are known only for the last hour, and since "

@@ -8,14 +8,15 @@
 enum { ANNOUNCEMENT_MS = 60000 };
 
 Holdfastpb__IncidentsResponse *incidents_get(struct client *client, uint64_t resolves,
-                                             struct ctl_error *ret_error)
+                                             struct arena *arena, struct ctl_error *ret_error)
 {
     Holdfastpb__IncidentsRequest request = HOLDFASTPB__INCIDENTS_REQUEST__INIT;
-    ProtobufCMessage *response = NULL;
     struct client_error why;
     request.resolves = resolves;
-    if (client_call(client, &client_incidents, &request.base, &response, &why))
-        return (Holdfastpb__IncidentsResponse *)response;
+    Holdfastpb__IncidentsResponse *list =
+        client_ask(client, &client_incidents, &request.base, arena, &why);
+    if (list)
+        return list;
     ctl_error_of_call(&why, ret_error);
     if (why.code == GRPC_PERMISSION_DENIED)
         error_append(&ret_error->cause, ": incidents need the root role, but `undo --prefix P "
@@ -81,10 +82,11 @@ void incidents_print(struct output *o, const Holdfastpb__IncidentsResponse *list
 
 void incidents_announce_revert(struct client *client, struct slice prefix, bool is_running)
 {
+    CTL_ARENA(arena);
     Holdfastpb__IncidentsRequest request = HOLDFASTPB__INCIDENTS_REQUEST__INIT;
     struct client_error why;
     request.announces_revert = true;
     request.revert_prefix = pb_of_slice(prefix);
     request.revert_ms = is_running ? ANNOUNCEMENT_MS : 0;
-    IGNORE(!client_call(client, &client_incidents, &request.base, NULL, &why), "see the header");
+    IGNORE(!client_ask(client, &client_incidents, &request.base, &arena, &why), "see the header");
 }

@@ -9,7 +9,7 @@
 
 /* First resolves that incident, unless `resolves` is 0. Returns NULL on failure. */
 Holdfastpb__IncidentsResponse *incidents_get(struct client *client, uint64_t resolves,
-                                             struct ctl_error *ret_error);
+                                             struct arena *arena, struct ctl_error *ret_error);
 
 /* Returns NULL, and sets the error, if the list lacks it. A NULL list leaves the error as it is. */
 const Holdfastpb__Incident *incidents_find(const Holdfastpb__IncidentsResponse *list, uint64_t id,

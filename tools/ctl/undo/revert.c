@@ -1,15 +1,15 @@
 #include "tools/ctl/undo/revert.h"
 
-/* The caller frees the response, which has a header. */
+/* Returns a response that has a header, or NULL. */
 static Etcdserverpb__TxnResponse *txn_call(struct client *client,
                                            const Etcdserverpb__TxnRequest *request,
-                                           struct ctl_error *ret_error)
+                                           struct arena *arena, struct ctl_error *ret_error)
 {
     struct client_method method = client_kv_txn;
-    ProtobufCMessage *message;
     struct client_error why;
     method.reads_only = request->n_compare == 0;
-    if (!client_call(client, &method, &request->base, &message, &why)) {
+    Etcdserverpb__TxnResponse *response = client_ask(client, &method, &request->base, arena, &why);
+    if (!response) {
         ctl_error_of_call(&why, ret_error);
         if (why.code == GRPC_OUT_OF_RANGE)
             error_set(&ret_error->cause,
@@ -17,11 +17,9 @@ static Etcdserverpb__TxnResponse *txn_call(struct client *client,
                       "clients have deleted; run the command again to restore the rest");
         return NULL;
     }
-    Etcdserverpb__TxnResponse *response = (Etcdserverpb__TxnResponse *)message;
     if (response->header != NULL &&
         (!method.reads_only || response->n_responses == request->n_success))
         return response;
-    protobuf_c_message_free_unpacked(message, NULL);
     ctl_fail(ret_error, CTL_EXIT_ERROR, "the server's response is incomplete");
     return NULL;
 }
@@ -29,13 +27,13 @@ static Etcdserverpb__TxnResponse *txn_call(struct client *client,
 bool revert_cluster_read(struct client *client, struct revert_cluster *ret_cluster,
                          struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     const Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    Etcdserverpb__TxnResponse *response = txn_call(client, &request, ret_error);
+    Etcdserverpb__TxnResponse *response = txn_call(client, &request, &arena, ret_error);
     if (response == NULL)
         return false;
     *ret_cluster =
         (struct revert_cluster){ response->header->cluster_id, response->header->revision };
-    protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
 }
 
@@ -56,6 +54,7 @@ static size_t batch_count(const struct revert_item *items, size_t count)
 static bool batch_read(struct client *client, int64_t revision, struct revert_item *items,
                        size_t count, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     Etcdserverpb__RangeRequest gets[REVERT_BATCH_KEYS];
     Etcdserverpb__RequestOp ops[REVERT_BATCH_KEYS], *op_list[REVERT_BATCH_KEYS];
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
@@ -70,7 +69,7 @@ static bool batch_read(struct client *client, int64_t revision, struct revert_it
     }
     request.success = op_list;
     request.n_success = count;
-    Etcdserverpb__TxnResponse *response = txn_call(client, &request, ret_error);
+    Etcdserverpb__TxnResponse *response = txn_call(client, &request, &arena, ret_error);
     if (response == NULL)
         return false;
     for (size_t i = 0; i < count; i++) {
@@ -79,7 +78,6 @@ static bool batch_read(struct client *client, int64_t revision, struct revert_it
         items[i].live_revision = live ? live->mod_revision : 0;
         items[i].is_same = live && slice_equal(slice_of_pb(live->value), items[i].value);
     }
-    protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
 }
 
@@ -132,6 +130,7 @@ bool revert_write_together(struct client *client, struct revert_item *items, siz
                            const struct revert_item *guard, bool *ret_is_put,
                            struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     struct batch b = { .request = ETCDSERVERPB__TXN_REQUEST__INIT };
     ASSERT(count <= REVERT_BATCH_KEYS);
     b.request.compare = b.compare_list;
@@ -144,13 +143,12 @@ bool revert_write_together(struct client *client, struct revert_item *items, siz
     *ret_is_put = true;
     if (b.request.n_success == 0)
         return true;
-    Etcdserverpb__TxnResponse *response = txn_call(client, &b.request, ret_error);
+    Etcdserverpb__TxnResponse *response = txn_call(client, &b.request, &arena, ret_error);
     if (response == NULL)
         return false;
     *ret_is_put = response->succeeded;
     for (size_t i = 0; i < count && response->succeeded; i++)
         items[i].put_revision = items[i].is_wanted ? response->header->revision : 0;
-    protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
 }
 

@@ -347,25 +347,24 @@ static bool nearby_check(struct undo *u, const Holdfastpb__Incident *i,
 
 /* ---- an incident ---- */
 
-/* Replaces *list, into which the result points. */
+/* Resets the arena, which invalidates the previous result. */
 static const Holdfastpb__Incident *incident_get(struct undo *u, uint64_t id, bool resolves,
-                                                Holdfastpb__IncidentsResponse **list,
-                                                struct ctl_error *ret_error)
+                                                struct arena *arena, struct ctl_error *ret_error)
 {
-    holdfastpb__incidents_response__free_unpacked(*list, NULL);
-    *list = incidents_get(u->client, resolves ? id : 0, ret_error);
-    return incidents_find(*list, id, ret_error);
+    arena_reset(arena);
+    const Holdfastpb__IncidentsResponse *list =
+        incidents_get(u->client, resolves ? id : 0, arena, ret_error);
+    return incidents_find(list, id, ret_error);
 }
 
-static const Holdfastpb__Incident *incident_await(struct undo *u, uint64_t id,
-                                                  Holdfastpb__IncidentsResponse **list,
+static const Holdfastpb__Incident *incident_await(struct undo *u, uint64_t id, struct arena *arena,
                                                   struct ctl_error *ret_error)
 {
     uint64_t end_ms = clock_now_ms() + ONGOING_MS_MAX;
-    const Holdfastpb__Incident *i = incident_get(u, id, false, list, ret_error);
+    const Holdfastpb__Incident *i = incident_get(u, id, false, arena, ret_error);
     if (i && i->is_ongoing)
         fputs("Waiting for the incident to end. Stop the job that causes it.\n", u->ctl->errors);
-    for (; i && i->is_ongoing; i = incident_get(u, id, false, list, ret_error)) {
+    for (; i && i->is_ongoing; i = incident_get(u, id, false, arena, ret_error)) {
         if (clock_now_ms() >= end_ms) {
             ctl_fail(ret_error, CTL_EXIT_ERROR,
                      "the incident is still going on, so nothing was changed: stop its cause, or "
@@ -378,10 +377,10 @@ static const Holdfastpb__Incident *incident_await(struct undo *u, uint64_t id,
     return i;
 }
 
-static bool incident_undo(struct undo *u, uint64_t id, Holdfastpb__IncidentsResponse **list,
+static bool incident_undo(struct undo *u, uint64_t id, struct arena *arena,
                           struct ctl_error *ret_error)
 {
-    const Holdfastpb__Incident *i = incident_await(u, id, list, ret_error);
+    const Holdfastpb__Incident *i = incident_await(u, id, arena, ret_error);
     if (i == NULL)
         return false;
     struct undo_scope scope = {
@@ -405,7 +404,7 @@ static bool incident_undo(struct undo *u, uint64_t id, Holdfastpb__IncidentsResp
     if (!ctl_flag_bool(&u->ctl->args, &restore_dry_run_flag) &&
         !nearby_check(u, i, &scope, ret_error))
         return false;
-    i = incident_get(u, id, false, list, ret_error);
+    i = incident_get(u, id, false, arena, ret_error);
     return i && (i->last_revision == scope.last_revision ||
                  ctl_fail(ret_error, CTL_EXIT_ERROR,
                           "the incident has continued: stop its cause, and run the command again"));
@@ -413,19 +412,19 @@ static bool incident_undo(struct undo *u, uint64_t id, Holdfastpb__IncidentsResp
 
 static bool incident_run(struct undo *u, struct ctl_error *ret_error)
 {
-    Holdfastpb__IncidentsResponse *list = NULL;
+    CTL_ARENA(arena);
     char *end;
     uint64_t id = strtoull(ctl_argument(u->ctl, 0), &end, 10);
     if (id == 0 || *end != '\0')
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "undo takes the ID of an incident, or --prefix and --since");
-    bool ok = ctl_flag_bool(&u->ctl->args, &dismiss_flag) || incident_undo(u, id, &list, ret_error);
+    bool ok =
+        ctl_flag_bool(&u->ctl->args, &dismiss_flag) || incident_undo(u, id, &arena, ret_error);
     if (ok && !ctl_flag_bool(&u->ctl->args, &restore_dry_run_flag)) {
-        ok = incident_get(u, id, true, &list, ret_error) != NULL;
+        ok = incident_get(u, id, true, &arena, ret_error) != NULL;
         if (ok)
             fprintf(u->ctl->out, "Incident %" PRIu64 " is resolved.\n", id);
     }
-    holdfastpb__incidents_response__free_unpacked(list, NULL);
     return ok;
 }
 
@@ -470,6 +469,7 @@ static bool flags_run(struct undo *u, struct ctl_error *ret_error)
 
 static bool dispatch(struct undo *u, struct ctl_error *ret_error)
 {
+    CTL_ARENA(arena);
     const struct ctl_args *args = &u->ctl->args;
     bool has_scope = ctl_flag_is_given(args, &prefix_flag) ||
                      ctl_flag_is_given(args, &since_flag) || ctl_flag_is_given(args, &until_flag);
@@ -486,11 +486,10 @@ static bool dispatch(struct undo *u, struct ctl_error *ret_error)
             "name one incident, or else describe the changes with --prefix and --since");
     if (has_scope || has_user)
         return flags_run(u, ret_error);
-    Holdfastpb__IncidentsResponse *list = incidents_get(u->client, 0, ret_error);
+    Holdfastpb__IncidentsResponse *list = incidents_get(u->client, 0, &arena, ret_error);
     if (list == NULL)
         return false;
     incidents_print(u->ctl->result, list);
-    holdfastpb__incidents_response__free_unpacked(list, NULL);
     return true;
 }
 
