@@ -40,7 +40,7 @@ bool node_debug_state(const struct node *node, struct node_debug_state *ret_stat
         .is_flushing = work_is_active(&node->work, WORK_FLUSH),
         .is_writing = work_is_active(&node->work, WORK_JOURNAL),
         .may_vote = node->may_vote,
-        .is_serving = node->is_serving,
+        .is_serving = node->readiness != NODE_STARTING,
         .has_differed = node->has_differed,
         .needs_repair = node->repair.state != REPAIR_NONE,
         .is_saving_marker = node_repair_is_saving(node),

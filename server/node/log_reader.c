@@ -4,15 +4,20 @@
 
 #include "base/assert.h"
 
+enum reader_state {
+    READER_IDLE,
+    READER_READING,
+    READER_TRIMMED, /* the log no longer has the next entry */
+    READER_CLOSED,  /* while reading; it is freed when the job is done */
+};
+
 struct log_reader {
     struct node *node;
     uint64_t next_index;
     uint64_t taken_bytes;      /* as counted by node_log_progress */
     size_t lent_count;         /* 0: no batch is lent */
     struct node_log_read read; /* of older entries */
-    bool is_reading;
-    bool is_trimmed;
-    bool is_closed;    /* freed when the job is done */
+    enum reader_state state;
     size_t read_count; /* entries read but not yet lent, starting at next_index */
     struct raft_entry entries[LOG_READER_ENTRIES_MAX];
 };
@@ -41,8 +46,9 @@ void log_reader_close(struct log_reader *reader)
         return;
     entries_drop(reader, reader->lent_count + reader->read_count);
     reader->lent_count = reader->read_count = 0;
-    reader->is_closed = true;
-    if (!reader->is_reading)
+    if (reader->state == READER_READING)
+        reader->state = READER_CLOSED;
+    else
         free(reader);
 }
 
@@ -63,14 +69,13 @@ struct log_reader_waiting log_reader_waiting(const struct log_reader *reader)
 static void on_read(struct node_log_read *read)
 {
     struct log_reader *reader = LIST_ENTRY(read, struct log_reader, read);
-    reader->is_reading = false;
-    if (reader->is_closed)
+    if (reader->state == READER_CLOSED) {
         entries_drop(reader, read->count);
-    else
-        reader->read_count = read->count;
-    reader->is_trimmed = read->count == 0;
-    if (reader->is_closed)
         free(reader);
+        return;
+    }
+    reader->read_count = read->count;
+    reader->state = read->count == 0 ? READER_TRIMMED : READER_IDLE;
 }
 
 static void read_begin(struct log_reader *reader, uint32_t bytes_max)
@@ -82,7 +87,8 @@ static void read_begin(struct log_reader *reader, uint32_t bytes_max)
         .entries = reader->entries,
         .done = on_read,
     };
-    reader->is_reading = node_log_read(reader->node, &reader->read);
+    if (node_log_read(reader->node, &reader->read))
+        reader->state = READER_READING;
 }
 
 /* ---- batches ---- */
@@ -107,9 +113,10 @@ enum log_reader_outcome log_reader_borrow(struct log_reader *reader, uint32_t by
                                           struct log_reader_batch *ret_batch)
 {
     ASSERT(reader->lent_count == 0);
-    if (reader->is_reading || reader->next_index > node_machine_state(reader->node)->applied.index)
+    if (reader->state == READER_READING ||
+        reader->next_index > node_machine_state(reader->node)->applied.index)
         return LOG_READER_AGAIN;
-    if (reader->is_trimmed)
+    if (reader->state == READER_TRIMMED)
         return LOG_READER_TRIMMED;
     reader->lent_count =
         reader->read_count > 0 ? reader->read_count : recent_take(reader, bytes_max);

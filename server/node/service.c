@@ -163,7 +163,7 @@ struct node_db_size node_db_size(const struct node *node)
 
 bool node_is_serving(const struct node *node)
 {
-    return node->is_announced && node_auth_refusal(node) == ETCD_OK;
+    return node->readiness == NODE_ANNOUNCED && node_auth_refusal(node) == ETCD_OK;
 }
 
 struct node_status node_status(const struct node *node)

@@ -27,21 +27,21 @@ static void request_read_index(struct node *node)
 
 static void serve_when_ready(struct node *node)
 {
-    if (node->is_serving || node->status.leader == 0 || !node->may_vote || node_is_halted(node) ||
-        !node_auth_state_is_stable(node))
+    if (node->readiness != NODE_STARTING || node->status.leader == 0 || !node->may_vote ||
+        node_is_halted(node) || !node_auth_state_is_stable(node))
         return;
     if (!node_is_read_only(node) && !membership_by_id(&node->membership, node->record.member_id))
         return; /* this member has not yet applied its own addition */
-    node->is_serving = true;
+    node->readiness = NODE_SERVING;
 }
 
 /* As in etcd, a member reports that it is ready only once its name is in the member list. */
 static void announce_when_ready(struct node *node)
 {
-    if (!node->is_serving || node->is_announced || !node_modules_are_ready(node) ||
+    if (node->readiness != NODE_SERVING || !node_modules_are_ready(node) ||
         node_is_suspended(node) || node_is_fenced(node))
         return;
-    node->is_announced = true;
+    node->readiness = NODE_ANNOUNCED;
     node->options.on_serving(node->options.owner);
 }
 

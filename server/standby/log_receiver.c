@@ -179,7 +179,7 @@ static void open_done(struct io_job *job)
 {
     struct log_receiver *t = LIST_ENTRY(job, struct log_receiver, job);
     const char *why = t->is_stopped ? NULL : why_rejected(t); /* the node may be gone */
-    t->is_running = false;
+    t->step = LOG_RECEIVER_IDLE;
     block_unref(t->block);
     t->block = NULL;
     if (why || t->is_stopped)
@@ -215,7 +215,7 @@ static void feed(struct log_receiver *t)
 static void on_response(struct peer_log_request *request, const struct peer_log_response *response)
 {
     struct log_receiver *t = LIST_ENTRY(request, struct log_receiver, request);
-    t->is_querying = false;
+    t->step = LOG_RECEIVER_IDLE;
     t->is_caught_up = response->is_caught_up;
     t->has_history = response->history.size == LINEAGE_BYTES;
     if (t->has_history)
@@ -234,7 +234,7 @@ static void on_response(struct peer_log_request *request, const struct peer_log_
     } else {
         t->block = block_ref(response->block);
         t->encoded = response->segment;
-        t->is_running = true;
+        t->step = LOG_RECEIVER_UNPACKING;
         t->job = (struct io_job){
             .run = open_run, .done = open_done, .pool = IO_POOL_CHUNK, .is_urgent = true
         };
@@ -258,8 +258,9 @@ static void query_send(struct log_receiver *t)
         .done = on_response,
     };
     enum peer_err err = node_log_request(node, &t->request);
-    t->is_querying = err == PEER_OK;
-    if (err != PEER_OK)
+    if (err == PEER_OK)
+        t->step = LOG_RECEIVER_QUERYING;
+    else
         fail(t, err == PEER_E_ADDRESS ? "invalid peer URL, or --peer-cert-file is missing"
                                       : peer_strerror(err));
 }
@@ -267,10 +268,11 @@ static void query_send(struct log_receiver *t)
 static void disconnect(struct log_receiver *t)
 {
     node_log_close(t->options.node, t->request.channel);
-    t->is_querying = false;
     t->responded_ms = 0;
-    if (!t->is_running)
-        pending_segment_drop(&t->pending_segment);
+    if (t->step == LOG_RECEIVER_UNPACKING)
+        return;
+    t->step = LOG_RECEIVER_IDLE;
+    pending_segment_drop(&t->pending_segment);
 }
 
 void log_receiver_turn_end(struct log_receiver *t, bool may_follow, bool is_fenced)
@@ -282,7 +284,7 @@ void log_receiver_turn_end(struct log_receiver *t, bool may_follow, bool is_fenc
         disconnect(t);
         return;
     }
-    if (t->is_running || t->is_querying)
+    if (t->step != LOG_RECEIVER_IDLE)
         return;
     if (t->pending_segment.block)
         feed(t);
@@ -291,7 +293,7 @@ void log_receiver_turn_end(struct log_receiver *t, bool may_follow, bool is_fenc
         node_follow_is_applied(t->options.node))
         query_send(t);
     uint64_t wake_ms = t->not_before_ms > now ? t->not_before_ms : now + LOG_FULL_MS;
-    if (!t->is_querying)
+    if (t->step == LOG_RECEIVER_IDLE)
         io_wake_at(t->options.io, wake_ms);
 }
 

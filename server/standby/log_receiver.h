@@ -8,7 +8,7 @@
  *
  * Owner:    the standby (embedded).
  * Lifetime: log_receiver_init; log_receiver_stop before the node closes; it may be freed once
- *           is_running is false.
+ *           its step is LOG_RECEIVER_IDLE.
  * Thread:   the loop's. Segments are unpacked in jobs.
  * Bounds:   memory: one segment, twice while it is unpacked.
  * Errors:   it tries the next member. If all of them fail, last_error has the reason. */
@@ -30,6 +30,12 @@ struct log_receiver_options {
     const struct backup_keys *keys; /* borrowed; NULL: the archive is not encrypted */
 };
 
+enum log_receiver_step {
+    LOG_RECEIVER_IDLE, /* pausing, or appending pending_segment */
+    LOG_RECEIVER_QUERYING,
+    LOG_RECEIVER_UNPACKING, /* in a job */
+};
+
 struct log_receiver {
     struct log_receiver_options options;
     /* The owner may read these. */
@@ -40,14 +46,13 @@ struct log_receiver {
     uint32_t failures;                /* consecutive */
     uint64_t state_hash;              /* at the position in the last query */
     bool hash_differs;                /* the standby's state differs from the member's */
-    bool is_running;                  /* a job is running */
+    enum log_receiver_step step;
     /* Internal. */
     uint64_t not_before_ms;
     uint64_t responded_ms; /* time of the last response; 0: no member responds */
     uint32_t candidate;    /* position of `url` among the candidates */
     struct error first_error;
-    bool is_fenced; /* by a MOVED alarm: apply only segments that may lift or renew it */
-    bool is_querying;
+    bool is_fenced;    /* by a MOVED alarm: apply only segments that may lift or renew it */
     bool is_caught_up; /* according to the response being processed */
     bool has_history;
     struct lineage history; /* the member's, according to that response */

@@ -348,7 +348,8 @@ void standby_stop(struct standby *s)
 
 bool standby_is_idle(const struct standby *s)
 {
-    return !is_busy(s) && !s->log_receiver.is_running && !s->group_check.is_sending;
+    return !is_busy(s) && s->log_receiver.step != LOG_RECEIVER_UNPACKING &&
+           !s->group_check.is_sending;
 }
 
 void standby_done(struct standby *s)
