@@ -68,6 +68,8 @@ struct archive *archive_open(const struct archive_options *options);
 
 void archive_turn_end(struct archive *a); /* after node_turn_end */
 
+void archive_check_invariants(const struct archive *a); /* between turns; for the simulator */
+
 /* On the leader, requests a base backup that includes entry `index`, which may be the next one.
  * Returns whether the repository has one. Repeat the call until then. */
 bool archive_request_base(struct archive *a, uint64_t index);

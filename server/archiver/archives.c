@@ -29,6 +29,13 @@ static void archives_turn_end(void *self)
     handover_turn_end(all->handover);
 }
 
+static void archives_check_invariants(const void *self)
+{
+    const struct archives *all = self;
+    for (size_t i = 0; i < all->count; i++)
+        archive_check_invariants(all->items[i]);
+}
+
 static void archives_stop_jobs(void *self)
 {
     struct archives *all = self;
@@ -92,6 +99,7 @@ static void archives_free(void *self)
 const struct component_ops archives_component = {
     .may_hang = true,
     .turn_end = archives_turn_end,
+    .check_invariants = archives_check_invariants,
     .stop = archives_stop_jobs,
     .is_idle = archives_are_idle,
     .free = archives_free,

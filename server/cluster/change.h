@@ -22,6 +22,9 @@ struct member_change_request {
 void node_change_members(struct node *node, struct member_change_request *request);
 void node_cancel_change(struct node *node, struct member_change_request *request);
 
+/* Whether the request is queued or in progress, so that its `done` is still to come. */
+bool node_change_is_pending(const struct node *node, const struct member_change_request *request);
+
 /* Whether the member gets no vote until its peer URLs are archived (membership_change.h). */
 bool node_member_is_unarchived(const struct node *node, const struct membership_member *member);
 

@@ -96,6 +96,10 @@ bool daemon_needs_copy(const struct daemon *d, enum exit_code code);
 /* Call at the end of each turn of the loop. After daemon_close, this may free the daemon. */
 void daemon_turn_end(struct daemon *d);
 
+/* Asserts the invariants of the node and the other components. The simulator calls it after each
+ * turn. */
+void daemon_check_invariants(const struct daemon *d);
+
 /* Stops all outgoing messages. Afterwards the daemon can only be closed. */
 void daemon_halt(struct daemon *d);
 

@@ -1,6 +1,7 @@
 #include "server/node/inspect.h"
 
 #include "server/node/replica/apply.h"
+#include "server/node/replica/module.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/snapshot_install.h"
 #include "server/node/replica/snapshot_receive.h"
@@ -47,4 +48,13 @@ bool node_debug_state(const struct node *node, struct node_debug_state *ret_stat
         .has_failed = node->has_failed,
     };
     return true;
+}
+
+void node_check_invariants(const struct node *node)
+{
+    if (node->has_failed || node->is_closing)
+        return;
+    for (const struct node_module *const *m = node->options.modules; *m; m++)
+        if ((*m)->check_invariants)
+            (*m)->check_invariants(node);
 }

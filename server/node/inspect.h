@@ -54,4 +54,7 @@ struct node_debug_state {
 /* Returns false while the node is opening or closing, when it is only partly initialised. */
 bool node_debug_state(const struct node *node, struct node_debug_state *ret_state);
 
+/* Runs the check_invariants hook of each module. Call it between turns. */
+void node_check_invariants(const struct node *node);
+
 #endif

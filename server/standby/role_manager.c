@@ -7,6 +7,7 @@
 #include "server/standby/demotion.h"
 #include "server/standby/initial_member.h"
 #include "server/standby/internal.h"
+#include "server/standby/invariants.h"
 #include "server/standby/rejoin.h"
 
 enum manager_role {
@@ -137,6 +138,19 @@ static void role_manager_turn_end(void *self)
         on_cluster_formed(d, now_ms);
 }
 
+static void role_manager_check_invariants(const void *self)
+{
+    const struct role_manager *d = self;
+    if (d->is_stopped)
+        return; /* the node may be gone */
+    if (d->role == MANAGER_STANDBY)
+        standby_check_invariants(&d->standby);
+    else if (d->role == MANAGER_MEMBER)
+        demotion_check_invariants(&d->member);
+    else if (d->role == MANAGER_INITIAL_MEMBER)
+        initial_member_check_invariants(&d->initial_member);
+}
+
 static void role_manager_stop(void *self)
 {
     struct role_manager *d = self;
@@ -173,6 +187,7 @@ static void role_manager_free(void *self)
 const struct component_ops role_manager_component = {
     .may_hang = true,
     .turn_end = role_manager_turn_end,
+    .check_invariants = role_manager_check_invariants,
     .stop = role_manager_stop,
     .is_idle = role_manager_is_idle,
     .free = role_manager_free,
