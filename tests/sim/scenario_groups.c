@@ -164,8 +164,8 @@ static uint32_t bumped_node(struct scenario_run *s)
 }
 
 /* The new cluster loses its quorum after the revision bump, but before it has replaced the old
- * members. The operator repeats the request, and may be told the bumped revision. */
-static void test_quorum_lost_after_the_bump(struct scenario_run *s)
+ * members. Only its leader keeps running. */
+static struct region *quorum_lose_after_the_bump(struct scenario_run *s)
 {
     struct region *region = two_fall_behind(s, 0);
     scenario_host(s, SECOND)->is_cut_off = scenario_host(s, THIRD)->is_cut_off = false;
@@ -181,8 +181,70 @@ static void test_quorum_lost_after_the_bump(struct scenario_run *s)
     for (uint32_t i = FIRST; i <= THIRD && !scenario_has_failed(s); i++)
         if (i != bumped)
             sim_host_cut_power(scenario_host(s, i));
+    return region;
+}
+
+/* The operator repeats the request, and may be told the bumped revision. */
+static void test_quorum_lost_after_the_bump(struct scenario_run *s)
+{
+    struct region *region = quorum_lose_after_the_bump(s);
     if (!scenario_has_failed(s))
         failover_run(s->sim, region, FAILOVER_LOSS);
+    region_free(region);
+}
+
+/* Waits until a standby other than `except` has an entry of a term after `term`, and returns it. */
+static uint32_t later_entry_await(struct scenario_run *s, struct region *region, uint64_t term,
+                                  uint32_t except)
+{
+    uint64_t end_us = s->sim->now_us + IDLE_MS * 1000;
+    while (!scenario_has_failed(s)) {
+        for (uint32_t i = FIRST; i <= THIRD; i++) {
+            const struct node_debug_state *w = sim_host_inspect(scenario_host(s, i));
+            if (i != except && w && raft_last_pos(w->raft).term > term)
+                return i;
+        }
+        scenario_expect(s, s->sim->now_us < end_us, "no entry of a later term has appeared");
+        region_turn(region);
+        scenario_advance_us(s, SHORT_STEP_US);
+    }
+    return SCENARIO_NO_NODE;
+}
+
+/* A second leader overwrites the membership that the first has proposed, and fails before it can
+ * propose its own. Only the first one has its entry, and is therefore elected again. */
+static void proposal_overwrite(struct scenario_run *s, struct region *region)
+{
+    uint32_t first = bumped_node(s);
+    uint64_t term = sim_host_inspect(scenario_host(s, first))->status.term;
+    for (uint32_t i = FIRST; i <= THIRD; i++) {
+        scenario_block(s, scenario_host(s, first)->index, scenario_host(s, i)->index);
+        if (i != first)
+            sim_host_power_on(scenario_host(s, i));
+    }
+    uint32_t second = later_entry_await(s, region, term, first);
+    if (scenario_has_failed(s))
+        return;
+    struct sim_host *voter = scenario_host(s, FIRST + SECOND + THIRD - first - second);
+    sim_host_cut_power(voter);
+    scenario_unblock_all(s);
+    if (later_entry_await(s, region, term, second) == SCENARIO_NO_NODE)
+        return;
+    sim_host_cut_power(scenario_host(s, second));
+    sim_host_power_on(voter);
+}
+
+static bool any_is_member(struct scenario_run *s)
+{
+    return is_member(s, FIRST) || is_member(s, SECOND) || is_member(s, THIRD);
+}
+
+static void test_first_leader_returns(struct scenario_run *s)
+{
+    struct region *region = quorum_lose_after_the_bump(s);
+    if (!scenario_has_failed(s))
+        proposal_overwrite(s, region);
+    scenario_wait_region(s, region, any_is_member, "no cluster was formed");
     region_free(region);
 }
 
@@ -250,5 +312,7 @@ const struct scenario scenarios_of_groups[] = {
       test_competing_promotions, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "quorum-lost-after-the-bump", "a promotion completes if it is interrupted after its bump",
       test_quorum_lost_after_the_bump, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "first-leader-returns", "a promotion completes if its leader's proposal is overwritten",
+      test_first_leader_returns, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { 0 },
 };
