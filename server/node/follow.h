@@ -1,7 +1,7 @@
 /* follow.h: appends entries to a standby's log, which come from an archive or from any member
  * rather than from a leader.
  *
- * A standby is a follower that is in no configuration, so it has no vote and no links to members.
+ * A standby is a follower that never campaigns, and has no links to members.
  * Everything that it receives is already committed. Entries are appended as if a leader had sent
  * them, and the rest of the node behaves as on any follower. A member uses this too, to replay the
  * archive before --force-new-cluster takes effect. */
