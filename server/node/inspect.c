@@ -1,6 +1,7 @@
 #include "server/node/inspect.h"
 
 #include "server/node/replica/apply.h"
+#include "server/node/replica/module.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/snapshot_install.h"
 #include "server/node/replica/snapshot_receive.h"
@@ -40,11 +41,20 @@ bool node_debug_state(const struct node *node, struct node_debug_state *ret_stat
         .is_flushing = work_is_active(&node->work, WORK_FLUSH),
         .is_writing = work_is_active(&node->work, WORK_JOURNAL),
         .may_vote = node->may_vote,
-        .is_serving = node->is_serving,
+        .is_serving = node->readiness != NODE_STARTING,
         .has_differed = node->has_differed,
         .needs_repair = node->repair.state != REPAIR_NONE,
         .is_saving_marker = node_repair_is_saving(node),
         .has_failed = node->has_failed,
     };
     return true;
+}
+
+void node_check_invariants(const struct node *node)
+{
+    if (node->has_failed || node->is_closing)
+        return;
+    for (const struct node_module *const *m = node->options.modules; *m; m++)
+        if ((*m)->check_invariants)
+            (*m)->check_invariants(node);
 }
