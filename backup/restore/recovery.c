@@ -1,9 +1,11 @@
 /* Restore: how an archive becomes a running cluster again.
  *
  * Each member is restored separately and offline, by loading a base backup and replaying the log up
- * to the recovery target. Apply is deterministic (I5), so all of them arrive at the same state. The
- * caller is `holdfastctl restore` (tools/ctl/backup/restore.c), or a blank member with
- * --if-empty=restore (server/daemon/auto_restore.h). recovery_run performs steps 2 to 5.
+ * to the recovery target. Apply is deterministic (I5), so members that stop at the same entry have
+ * the same state. Unless the old cluster has stopped, that takes an explicit target. The caller is
+ * `holdfastctl restore` (tools/ctl/backup/restore.c), which refuses a directory that has data, or a
+ * blank member with --if-empty=restore (server/daemon/auto_restore.h). recovery_run performs steps
+ * 2 to 5.
  *
  *   1. The caller finds the timeline that contains the target (recovery_target.c), and a base
  *      backup at or before the target (plan_make in redo.c).
@@ -13,17 +15,19 @@
  *      cluster archived (redo.c). A gap is an error: a restore does not settle for an earlier
  *      point.
  *   4. The state becomes that of a new cluster (replay_create_cluster), with the members from the
- *      flags or, in an automatic restore, from the archive. By default the revision jumps by 10^9
- *      and the history is marked as compacted, since clients may have seen revisions that are now
- *      lost.
+ *      flags or, in an automatic restore, from the archive. By default the revision jumps by a
+ *      multiple of 10^9 (catalog_bump_find) and the history is marked as compacted, since clients
+ *      may have seen revisions that are now lost.
  *   5. The directory gets an empty journal and a node record, and is renamed to `member`
  *      (directory.c). An automatic restore installs it later, once it knows that no member has
  *      data.
- *   6. The members start, check that they have the same state, and elect a leader
+ *   6. A majority of the members start, check that they have the same state, and elect a leader
  *      (server/cluster/forming.c).
  *   7. If the new cluster archives to the repository, its leader waits until the old cluster's
  *      heartbeats have stopped, and appends a timeline record (server/archiver/chain.c). Only then
- *      does it serve clients.
+ *      does it serve clients. It fences itself instead if its data does not continue the current
+ *      timeline, or was meant to be the latest and no longer is; --supersede-timeline overrides
+ *      that (chain_rule.h). A cluster that archives elsewhere is a clone, and fences nothing.
  *
  * The point of no return is that record. It makes the new timeline the current one, so standbys
  * follow it, and the old cluster is fenced if it comes back. Until then the archive has only been
@@ -32,7 +36,8 @@
  *
  * A crash before the rename leaves only member.next. The next restore or start deletes it, so the
  * node is still blank, and the restore has to be run again. After the rename, the directory is
- * complete, and a restart continues with step 6. */
+ * complete, and a restart continues with step 6. An automatic restore retries without an operator.
+ * After a crash in step 7, the next leader adopts the record, or appends it. */
 #include "backup/restore/recovery.h"
 
 #include "backup/restore/fallback.h"

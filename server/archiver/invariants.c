@@ -60,7 +60,8 @@ static void check_slot(const struct archive *a)
 static void check_upload(const struct archive *a)
 {
     const struct base_writer *w = &a->upload.writer;
-    ASSERT(!a->upload.has_next || a->ship.step != SHIP_IDLE); /* it goes to the timeline being shipped */
+    ASSERT(!a->upload.has_next ||
+           a->ship.step != SHIP_IDLE); /* it goes to the timeline being shipped */
     ASSERT(!w->is_reading || (w->step == BASE_READ && w->export.source));
     ASSERT(w->step == BASE_FILE || w->step == BASE_MANIFEST || !a->upload.job.is_running);
     ASSERT(w->step >= BASE_FILE || w->step == BASE_FAILED || !w->object);
@@ -68,7 +69,8 @@ static void check_upload(const struct archive *a)
     ASSERT(!w->has_last || !w->export.source);
     switch (w->step) {
     case BASE_IDLE:
-        ASSERT(!w->export.source && (!w->node || list_is_empty(&w->export.link)) && !w->chunks.data);
+        ASSERT(!w->export.source && (!w->node || list_is_empty(&w->export.link)) &&
+               !w->chunks.data);
         break;
     case BASE_FAILED:
         ASSERT(error_is_set(&w->error));

@@ -3,23 +3,24 @@
  * A standby replays another cluster's log, and has no vote. Its group is the standbys in its
  * --initial-cluster; the operator promotes one of them, which brings in the rest. The old cluster
  * may be dead or merely cut off, so the decision is made in the one place that both sides share,
- * the backup repository. standby.c drives steps 1 to 4, and this file has the group's requests and
+ * the backup repository. standby.c drives steps 2 to 4, and this file has the group's requests and
  * checks. (Making a learner a voter is unrelated: see server/cluster/promote.c.)
  *
- *   1. The operator's request reaches standby_promote. In a failover (`standby promote`), writes
- *      that neither the standby nor the archive has are lost. A switchover (`standby switch`) loses
- *      none: it first stops the old cluster's writes with a fence, which the standby must reach in
- *      the log.
+ *   1. For a failover, holdfastctl checks that the old cluster is down (tools/ctl/cluster/
+ *      promote.c); writes that neither the standby nor the archive has are lost. For a switchover,
+ *      which loses none, it stops the old cluster's writes with a fence, and waits until the
+ *      standby has that entry (switch.c). Its request then reaches standby_promote.
  *   2. The standby applies the rest of the archive (read.c), and uploads any entries that it has
  *      streamed from a member and the archive lacks (backfill.c).
  *   3. It appends the next timeline record with a conditional write, which only one contender can
  *      win (succeed.c). The old leader fences its cluster when it reads that record, and may accept
- *      writes until then. With --backup-lease, a failover therefore waits for that lease to expire.
- *   4. It saves its new role and the end of its log, the promotion point, in its node record
- *      (EVENT_PROMOTED), and restarts.
- *   5. It sends PROMOTE requests to its group until the cluster has formed (initial_member.c). Each
- *      recipient reads the rest of the archive, compares its data with the promotion point
- *      (promotion.h), and restarts likewise. One that stays down joins later.
+ *      writes until then. If it runs with --backup-lease, it serves only while it renews a lease in
+ *      the repository, and a failover waits for that to expire.
+ *   4. It saves its new role and the promotion point (its last log position, with recent state
+ *      hashes) in its node record, and restarts.
+ *   5. It sends PROMOTE requests to its group until a majority is up (initial_member.c). Each
+ *      recipient reads the rest of the archive, and restarts likewise: with its data if the hashes
+ *      match (promotion.h), and otherwise empty. One that stays down joins later.
  *   6. A majority of the group elects a leader, which commits the group as the new membership
  *      (server/cluster/force.c). After a failover it first bumps the revision, by default, since
  *      clients may have seen revisions that are now lost. The cluster then serves, and archives to
@@ -27,13 +28,15 @@
  *
  * The point of no return is the record of step 3, which supersedes the old cluster whether or not
  * the new one ever forms. With --without-archive, a standby whose repository fails goes on without
- * a record. Step 4 is then the point of no return, and nothing fences the old cluster until the new
- * leader can append one.
+ * a record. Step 4 is then the point of no return, and unless --force reaches the old cluster,
+ * nothing fences that until the new leader can append one.
  *
  * Until step 4, the request exists only in the standby's memory: it outlives the operator's
- * command, but not a crash. A crash before step 3 thus leaves an ordinary standby. One between
- * steps 3 and 4 leaves a superseded cluster without a successor, until the operator promotes the
- * standby again, which appends another record. After step 4, a restart continues with step 5. */
+ * command, but not a crash. A crash before step 3 thus leaves an ordinary standby, and a switchover
+ * then lifts its fence. If the command has died too, the operator repeats it, or runs `unfence`. A
+ * crash between steps 3 and 4 leaves a superseded cluster without a successor. The operator then
+ * promotes this standby again or another with --instead-of, or stops the standbys and runs
+ * `unfence --supersede-timeline`. After step 4, a restart continues with step 5. */
 #include "server/standby/promotion.h"
 
 #include "base/log.h"
