@@ -224,7 +224,7 @@ void client_skip_endpoint(struct client *c)
 struct dial {
     struct client *client;
     size_t endpoints[CLIENT_ENDPOINT_COUNT_MAX]; /* for each target */
-    uint64_t deadline_ms;
+    const uint64_t *deadline_ms;
     bool has_error;
     struct client_error *error;
 };
@@ -233,7 +233,7 @@ static void on_dial_failure(void *owner, size_t target, const struct client_erro
 {
     struct dial *dial = owner;
     struct client *c = dial->client;
-    if (dial->has_error && clock_now_ms() >= dial->deadline_ms)
+    if (dial->has_error && clock_now_ms() >= *dial->deadline_ms)
         return; /* an attempt that was cut short must not hide the earlier cause */
     dial->has_error = true;
     c->current = dial->endpoints[target];
@@ -244,7 +244,7 @@ static void on_dial_failure(void *owner, size_t target, const struct client_erro
 
 /* Only endpoints that have not failed in this round take part. Otherwise a nearby member without a
  * leader would always win against a distant one that is healthy. */
-static bool client_connect(struct client *c, uint64_t deadline_ms, struct client_error *ret_error)
+static bool client_connect(struct client *c, uint64_t *deadline_ms, struct client_error *ret_error)
 {
     if (c->h2 != NULL && client_h2_is_usable(c->h2))
         return true;
@@ -253,6 +253,9 @@ static bool client_connect(struct client *c, uint64_t deadline_ms, struct client
     struct client_dial_options options = {
         .timeout_ms = c->options.dial_timeout_ms,
         .deadline_ms = deadline_ms,
+        /* A dead name server makes a lookup take as long as the default timeout. */
+        .excludes_lookups = c->round == 0,
+        .resolve = c->options.resolve ? c->options.resolve : addr_resolve_all,
         /* It costs a round trip, which is wasted if there is no other server to try. */
         .awaits_server = c->options.endpoint_count > 1,
         .on_failure = on_dial_failure,
@@ -326,7 +329,7 @@ bool client_was_rejected(const struct client *c)
 
 /* Makes one attempt to connect and call. */
 static void client_attempt(struct client *c, const struct client_method *method,
-                           struct slice request, uint64_t deadline_ms,
+                           struct slice request, uint64_t *deadline_ms,
                            struct client_h2_result *ret_result)
 {
     *ret_result = (struct client_h2_result){ .error.code = GRPC_UNAVAILABLE };
@@ -340,7 +343,7 @@ static void client_attempt(struct client *c, const struct client_method *method,
         .token = c->token,
         /* A member that is cut off would hold the call until its deadline. */
         .needs_leader = c->round == 0 && c->options.endpoint_count > 1,
-        .deadline_ms = deadline_ms,
+        .deadline_ms = *deadline_ms,
         .receive_bytes_max = c->options.receive_bytes_max,
     };
     client_h2_call(c->h2, &call, request, ret_result);
@@ -359,7 +362,7 @@ static bool client_call_packed(struct client *c, const struct client_method *met
     char name[CLIENT_ENDPOINT_BYTES_MAX] = "";
     struct client_error cause = { .message = "" };
     for (size_t failures = 0;; failures++) {
-        client_attempt(c, method, request, deadline_ms, ret_result);
+        client_attempt(c, method, request, &deadline_ms, ret_result);
         if (c->round == 0 || ret_result->from_server ||
             (ret_result->reached_server && !method->reads_only))
             c->was_rejected = (failures == 0 || c->was_rejected) && is_tls_rejection(ret_result);
@@ -509,7 +512,7 @@ bool client_detach_connection(struct client *c, struct client_h2 **ret_h2, const
     uint64_t deadline_ms = clock_now_ms() + c->options.call_timeout_ms;
     c->backoff_ms = BACKOFF_MS_MIN;
     round_begin(c, 0);
-    while (!client_connect(c, deadline_ms, ret_error)) {
+    while (!client_connect(c, &deadline_ms, ret_error)) {
         if (!client_next_endpoint(c, deadline_ms))
             return false;
     }

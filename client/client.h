@@ -36,6 +36,10 @@ enum {
 };
 
 struct client;
+struct addr_url;
+struct addr_list;
+
+typedef int client_resolve_fn(const struct addr_url *url, struct addr_list *ret_list);
 
 /* The strings are borrowed during client_open. NULL or empty means unset. */
 struct client_tls {
@@ -51,9 +55,10 @@ struct client_options {
     struct client_tls tls;
     size_t endpoint_count;      /* > 0 */
     uint32_t dial_timeout_ms;   /* > 0, per connection attempt */
-    uint32_t call_timeout_ms;   /* > 0, per call, including retries */
+    uint32_t call_timeout_ms;   /* > 0, per call, with retries but not the first name lookups */
     uint64_t receive_bytes_max; /* > 0, per response */
     const char *token;          /* sent with every call, and never renewed; copied; NULL: none */
+    client_resolve_fn *resolve; /* NULL: addr_resolve_all */
     bool tries_once;            /* a failed call is not retried */
     bool trace;                 /* log connections and calls on stderr */
 };

@@ -6,6 +6,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -21,8 +22,8 @@ struct attempt {
     enum step step;
     const struct client_h2_target *target;
     struct client_h2 *h2;
-    struct addrinfo *addresses;
-    const struct addrinfo *next_address;
+    struct addr_list addresses;
+    uint32_t address_i; /* the next to try */
     uint64_t deadline_ms;
 };
 
@@ -61,16 +62,22 @@ static enum step address_connect(struct client_h2 *h2, const void *address, sock
     return h2->socket.fd >= 0 ? STEP_CONNECT : fail(ret_error, strerror(errno));
 }
 
-/* Leaves *error unchanged if no address is left. */
+/* Leaves *error unchanged if no address is left. One that fails immediately may be of a family that
+ * this machine lacks, so it does not hide an earlier error either. */
 static enum step address_next(struct attempt *a, struct client_error *error)
 {
+    struct client_error later;
     enum step step = STEP_FAILED;
-    for (; a->next_address && step == STEP_FAILED; a->next_address = a->next_address->ai_next)
-        step = address_connect(a->h2, a->next_address->ai_addr, a->next_address->ai_addrlen, error);
+    for (; a->address_i < a->addresses.count && step == STEP_FAILED; a->address_i++) {
+        const struct io_addr *address = &a->addresses.addrs[a->address_i];
+        step = address_connect(a->h2, &address->sa, address->sa_size,
+                               a->address_i == 0 ? error : &later);
+    }
     return step;
 }
 
-static enum step attempt_begin(struct attempt *a, struct client_error *ret_error)
+static enum step attempt_begin(struct attempt *a, client_resolve_fn *resolve,
+                               struct client_error *ret_error)
 {
     const char *host = a->target->host;
     a->h2 = client_h2_new(a->target, ret_error);
@@ -83,11 +90,12 @@ static enum step attempt_begin(struct attempt *a, struct client_error *ret_error
         memcpy(local.sun_path, host, strlen(host));
         return address_connect(a->h2, &local, sizeof local, ret_error);
     }
-    const struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG };
-    int resolved = getaddrinfo(host, a->target->port, &hints, &a->addresses);
+    struct addr_url url = { .port = (uint16_t)strtoul(a->target->port, NULL, 10) };
+    if (snprintf(url.host, sizeof url.host, "%s", host) >= (int)sizeof url.host)
+        return fail(ret_error, strerror(ENAMETOOLONG));
+    int resolved = resolve(&url, &a->addresses);
     if (resolved != 0)
         return fail(ret_error, gai_strerror(resolved));
-    a->next_address = a->addresses;
     return address_next(a, ret_error);
 }
 
@@ -169,9 +177,15 @@ static void race_extend(struct race *r)
     size_t i = r->started++;
     struct attempt *a = &r->attempts[i];
     a->target = r->options->targets[i];
-    enum step step = attempt_begin(a, &r->error);
+    uint64_t began_ms = clock_now_ms();
+    enum step step = attempt_begin(a, r->options->resolve, &r->error);
     uint64_t now_ms = clock_now_ms(); /* after name resolution */
-    a->deadline_ms = min_u64(now_ms + r->options->timeout_ms, r->options->deadline_ms);
+    if (r->options->excludes_lookups) {
+        *r->options->deadline_ms += now_ms - began_ms;
+        for (size_t k = 0; k < i; k++)
+            r->attempts[k].deadline_ms += now_ms - began_ms;
+    }
+    a->deadline_ms = min_u64(now_ms + r->options->timeout_ms, *r->options->deadline_ms);
     r->next_ms = now_ms + r->options->timeout_ms / STAGGERS_PER_TIMEOUT;
     step_set(r, i, step);
 }
@@ -208,7 +222,7 @@ struct client_h2 *client_dial(const struct client_dial_options *options, size_t 
     race_extend(&r);
     while (!winner) {
         uint64_t now_ms = clock_now_ms();
-        bool has_next = r.started < options->count && now_ms < options->deadline_ms;
+        bool has_next = r.started < options->count && now_ms < *options->deadline_ms;
         if (has_next && now_ms >= r.next_ms)
             race_extend(&r);
         else if (r.failed < r.started)
@@ -218,8 +232,6 @@ struct client_h2 *client_dial(const struct client_dial_options *options, size_t 
     }
     for (size_t i = 0; i < r.started; i++) {
         struct attempt *a = &r.attempts[i];
-        if (a->addresses)
-            freeaddrinfo(a->addresses);
         if (a == winner)
             *ret_target = i;
         else

@@ -10,13 +10,17 @@
 #ifndef CLIENT_DIAL_H
 #define CLIENT_DIAL_H
 
+#include "client/client.h"
 #include "client/h2.h"
+#include "rpc/wire/addr.h"
 
 struct client_dial_options {
     const struct client_h2_target *targets[CLIENT_ENDPOINT_COUNT_MAX];
     size_t count;
     uint32_t timeout_ms; /* per attempt */
-    uint64_t deadline_ms;
+    uint64_t *deadline_ms;
+    bool excludes_lookups; /* the time that they take is added to *deadline_ms */
+    client_resolve_fn *resolve;
     /* Without TLS, wait until the server sends something or closes the connection. The kernel
      * accepts connections for a process that is frozen, so connecting alone proves nothing. */
     bool awaits_server;

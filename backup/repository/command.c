@@ -141,6 +141,8 @@ static void output_read(struct run *run)
             continue;
         if (fds[0].revents != 0) {
             fds[0].fd = pipe_read(run->output_fd, bytes, sizeof bytes, &got) ? run->output_fd : -1;
+            if (got.size > 0 && run->command->progress != NULL)
+                ++*run->command->progress;
             if (got.size > 0 && run->command->output != NULL)
                 run->is_stopped |= !run->command->output(run->command->owner, got);
         }

@@ -27,6 +27,7 @@ struct command {
     bool (*output)(void *owner, struct slice bytes);
     void *owner;
     const atomic_bool *is_cancelled;
+    atomic_uint *progress; /* optional; incremented whenever there is standard output */
 };
 
 /* Returns the exit status, or one of the negative values above. ret_stderr_line is the last line of

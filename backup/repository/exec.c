@@ -102,7 +102,8 @@ static enum repository_err run(struct exec_repository *r, const char *const *arg
                                      .input_fd = input_fd,
                                      .output = output,
                                      .owner = owner,
-                                     .is_cancelled = &r->base.is_cancelled };
+                                     .is_cancelled = &r->base.is_cancelled,
+                                     .progress = &r->base.progress };
     int status = command_run(&command, stderr_line);
     return status == STATUS_DONE
                ? REPOSITORY_OK

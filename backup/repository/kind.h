@@ -18,6 +18,7 @@ struct repository {
     const struct repository_kind *kind;
     const struct backup_keys *keys;
     atomic_bool is_cancelled; /* a kind polls this while it waits */
+    atomic_uint progress;     /* a kind increments this whenever a long call transfers data */
     struct error error;
     bool had_outage;
 };
@@ -71,7 +72,8 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
 /* Likewise, for a listing that exceeds REPOSITORY_LIST_OBJECTS_MAX. */
 enum repository_err repository_fail_long_list(struct repository *repository, const char *prefix);
 
-/* For long loops: fails with REPOSITORY_E_CANCELLED after repository_cancel. */
+/* For long loops: counts as progress, and fails with REPOSITORY_E_CANCELLED after
+ * repository_cancel. */
 enum repository_err repository_check_cancelled(struct repository *repository);
 
 /* Whether this is a valid object name: path components of letters, digits and -_.+=, none of which

@@ -48,6 +48,7 @@ enum repository_err repository_fail_long_list(struct repository *repository, con
 
 enum repository_err repository_check_cancelled(struct repository *repository)
 {
+    repository->progress++;
     return atomic_load(&repository->is_cancelled)
                ? repository_fail(repository, REPOSITORY_E_CANCELLED, "%s",
                                  repository_strerror(REPOSITORY_E_CANCELLED))
@@ -131,6 +132,11 @@ const char *repository_error(const struct repository *repository)
 bool repository_had_outage(const struct repository *repository)
 {
     return repository->had_outage;
+}
+
+unsigned repository_progress(const struct repository *repository)
+{
+    return repository->progress;
 }
 
 void repository_cancel(struct repository *repository)

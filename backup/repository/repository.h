@@ -77,6 +77,10 @@ const char *repository_error(const struct repository *repository);
  * as opposed to what the repository holds. */
 bool repository_had_outage(const struct repository *repository);
 
+/* Returns a number that changes with every call, and while a call transfers data, so that a
+ * deadline can tell a slow repository from one that hangs. Safe from any thread. */
+unsigned repository_progress(const struct repository *repository);
+
 /* Makes the running call and all later ones fail with REPOSITORY_E_CANCELLED. Closing still
  * works. */
 void repository_cancel(struct repository *repository);

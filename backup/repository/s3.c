@@ -170,7 +170,8 @@ static enum repository_err s3_open(struct repository **ret_repository, const cha
                                         .endpoint = url.endpoint,
                                         .region = url.region,
                                         .credentials_file = url.credentials,
-                                        .is_cancelled = &r->base.is_cancelled };
+                                        .is_cancelled = &r->base.is_cancelled,
+                                        .progress = &r->base.progress };
     if (!prefix_set(r, url.prefix))
         err = url_fail(error, "invalid prefix", url.prefix);
     else if (url.lock != NULL && !days_read(url.lock, &r->lock_days))

@@ -65,6 +65,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
                            struct error *error)
 {
     const struct exchange_options exchange = { .is_cancelled = options->is_cancelled,
+                                               .progress = options->progress,
                                                .ca_file = getenv("AWS_CA_BUNDLE") };
     struct s3_client *c = calloc(1, sizeof *c);
     if (c == NULL)

@@ -39,6 +39,7 @@ struct s3_options {
     const char *region;
     const char *credentials_file; /* NULL: see s3_credentials.h */
     const atomic_bool *is_cancelled;
+    atomic_uint *progress; /* see exchange_options */
 };
 
 struct s3_client;

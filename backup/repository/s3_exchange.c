@@ -1,26 +1,45 @@
 #include "backup/repository/s3_exchange.h"
 
+#include <netdb.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "backup/repository/curl.h"
 #include "base/buffer.h"
+#include "rpc/wire/resolver.h"
 
-enum { CONNECT_MS = 10000, STALL_S = 15, HEADER_BYTES_MAX = 64 << 10 };
+enum {
+    CONNECT_MS = 10000,
+    PROXY_CONNECT_MS = 30000, /* includes a lookup, which may have to skip two dead name servers */
+    STALL_S = 15,
+    ADDRESS_REUSE_MS = 30000,
+    HEADER_BYTES_MAX = 64 << 10,
+};
 
 struct exchange {
     const struct curl_library *curl;
     CURL *handle;
     const atomic_bool *is_cancelled;
+    atomic_uint *progress;
+    bool may_use_proxy; /* only libcurl then knows which name to resolve */
+    bool has_failed;    /* the last request, perhaps because the server has moved */
     char detail[CURL_ERROR_SIZE];
     /* Valid during exchange_run. */
     const struct exchange_request *request;
     size_t header_bytes;
+    curl_off_t sent_bytes;
     struct buffer body;
     struct buffer error; /* in error_storage */
     uint8_t error_storage[EXCHANGE_ERROR_BYTES];
 };
 
 /* ---- libcurl's callbacks ---- */
+
+static void progress_count(const struct exchange *e)
+{
+    if (e->progress != NULL)
+        ++*e->progress;
+}
 
 static size_t on_body(char *data, size_t one, size_t size, void *owner)
 {
@@ -29,8 +48,10 @@ static size_t on_body(char *data, size_t one, size_t size, void *owner)
     long status = 0;
     e->curl->easy_getinfo(e->handle, CURLINFO_RESPONSE_CODE, &status);
     struct slice bytes = slice_of(data, size);
-    if (status < 300)
+    if (status < 300) {
+        progress_count(e);
         return buffer_add(&e->body, bytes) ? size : 0;
+    }
     buffer_fill(&e->error, &bytes);
     return size;
 }
@@ -48,18 +69,35 @@ static size_t on_header(char *data, size_t one, size_t size, void *owner)
 static int on_progress(void *owner, curl_off_t down_total, curl_off_t down, curl_off_t up_total,
                        curl_off_t up)
 {
-    (void)down_total, (void)down, (void)up_total, (void)up;
-    const struct exchange *e = owner;
+    (void)down_total, (void)down, (void)up_total;
+    struct exchange *e = owner;
+    if (up > e->sent_bytes)
+        progress_count(e);
+    e->sent_bytes = up;
     return atomic_load(e->is_cancelled);
 }
 
 /* ---- open and close ---- */
 
+static bool proxy_is_configured(void)
+{
+    static const char *const names[] = { "http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy",
+                                         "ALL_PROXY" };
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const char *value = getenv(names[i]);
+        if (value != NULL && value[0] != '\0')
+            return true;
+    }
+    return false;
+}
+
 static bool options_set(struct exchange *e, const struct exchange_options *options)
 {
     const struct curl_library *curl = e->curl;
     CURL *handle = e->handle;
-    long connect_ms = options->connect_ms > 0 ? options->connect_ms : CONNECT_MS;
+    long connect_ms = options->connect_ms > 0 ? options->connect_ms
+                      : e->may_use_proxy      ? PROXY_CONNECT_MS
+                                              : CONNECT_MS;
     return curl->easy_setopt(handle, CURLOPT_ERRORBUFFER, e->detail) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https") == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_NOSIGNAL, 1L) == CURLE_OK &&
@@ -85,6 +123,8 @@ struct exchange *exchange_open(const struct exchange_options *options)
     if (e == NULL)
         return NULL;
     e->is_cancelled = options->is_cancelled;
+    e->progress = options->progress;
+    e->may_use_proxy = !options->is_direct && proxy_is_configured();
     e->curl = curl_library();
     /* The first init also initialises the library, once for all threads. */
     e->handle = e->curl != NULL ? e->curl->easy_init() : NULL;
@@ -101,6 +141,52 @@ void exchange_close(struct exchange *e)
     if (e->handle != NULL)
         e->curl->easy_cleanup(e->handle);
     free(e);
+}
+
+/* ---- addresses ---- */
+
+static bool server_parse(const char *url, struct addr_url *ret_server)
+{
+    const char *host = strstr(url, "://"), *why;
+    if (host == NULL)
+        return false;
+    host += 3;
+    const struct slice origin = slice_of(url, (size_t)(host - url) + strcspn(host, "/?"));
+    if (addr_parse_url(origin, ret_server, &why))
+        return true;
+    char text[ADDR_TEXT_BYTES_MAX];
+    struct buffer with_port = buffer_text(text, sizeof text);
+    buffer_add(&with_port, origin);
+    buffer_add_text(&with_port, strncmp(url, "https:", 6) == 0 ? ":443" : ":80");
+    return !with_port.has_overflowed && addr_parse_url(buffer_slice(&with_port), ret_server, &why);
+}
+
+/* Sets *ret_addresses for CURLOPT_RESOLVE, unless the lookup is left to libcurl. That caches per
+ * handle, counts a lookup against the connect timeout, and discards one that it has not awaited.
+ * It does know some names that the system does not, such as those below "localhost". */
+static enum exchange_err addresses_find(struct exchange *e, const char *url,
+                                        struct curl_slist **ret_addresses)
+{
+    struct addr_url server;
+    struct addr_list list;
+    if (e->may_use_proxy || !server_parse(url, &server) || !resolver_is_needed(&server))
+        return EXCHANGE_OK;
+    const struct resolver_options options = { .reuse_ms = e->has_failed ? 0 : ADDRESS_REUSE_MS,
+                                              .is_cancelled = e->is_cancelled };
+    int err = resolver_lookup_with(&server, options, &list);
+    if (err != 0 && err != EAI_NONAME) {
+        snprintf(e->detail, sizeof e->detail, "cannot resolve the host: %s", gai_strerror(err));
+        return atomic_load(e->is_cancelled) ? EXCHANGE_E_CANCELLED : EXCHANGE_E_UNSENT;
+    }
+    char text[(1 + ADDR_LIST_MAX) * ADDR_TEXT_BYTES_MAX], address[ADDR_TEXT_BYTES_MAX];
+    struct buffer entry = buffer_text(text, sizeof text);
+    buffer_add_format(&entry, "%s%s:%u", err != 0 ? "-" : "", server.host, server.port);
+    for (uint32_t i = 0; err == 0 && i < list.count; i++) {
+        *strrchr(addr_format(&list.addrs[i], address), ':') = '\0';
+        buffer_add_format(&entry, "%c%s", i == 0 ? ':' : ',', address);
+    }
+    *ret_addresses = e->curl->slist_append(NULL, text);
+    return *ret_addresses != NULL ? EXCHANGE_OK : EXCHANGE_E_NOMEM;
 }
 
 /* ---- requests ---- */
@@ -164,11 +250,12 @@ static enum exchange_err err_translate(const struct exchange *e, CURLcode result
     return request_bytes == 0 ? EXCHANGE_E_UNSENT : EXCHANGE_E_UNCERTAIN;
 }
 
-enum exchange_err exchange_run(struct exchange *e, const struct exchange_request *request,
-                               struct exchange_response *ret_response)
+static enum exchange_err transfer(struct exchange *e, const struct exchange_request *request,
+                                  struct exchange_response *ret_response)
 {
     e->request = request;
     e->header_bytes = 0;
+    e->sent_bytes = 0;
     e->body = buffer_fixed(request->to, request->capacity);
     e->error = buffer_fixed(e->error_storage, sizeof e->error_storage);
     e->detail[0] = '\0';
@@ -187,6 +274,20 @@ enum exchange_err exchange_run(struct exchange *e, const struct exchange_request
     e->curl->slist_free_all(headers);
     if (err == EXCHANGE_OK)
         *ret_response = response;
+    return err;
+}
+
+enum exchange_err exchange_run(struct exchange *e, const struct exchange_request *request,
+                               struct exchange_response *ret_response)
+{
+    struct curl_slist *addresses = NULL;
+    enum exchange_err err = addresses_find(e, request->url, &addresses);
+    if (err == EXCHANGE_OK)
+        err = e->curl->easy_setopt(e->handle, CURLOPT_RESOLVE, addresses) == CURLE_OK
+                  ? transfer(e, request, ret_response)
+                  : EXCHANGE_E_NOMEM;
+    e->curl->slist_free_all(addresses);
+    e->has_failed = err != EXCHANGE_OK;
     return err;
 }
 

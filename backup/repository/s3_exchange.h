@@ -1,7 +1,8 @@
 /* s3_exchange.h: a blocking HTTP client on top of libcurl, with connection reuse.
  *
  * Owner:    the caller.
- * Thread:   one at a time. exchange_run blocks until the transfer ends or stalls for STALL_S.
+ * Thread:   one at a time. exchange_run blocks until the transfer ends or stalls for STALL_S. A
+ *           name lookup (rpc/wire/resolver.h) comes first, and has no deadline.
  * Bounds:   the caller's buffer, and EXCHANGE_ERROR_BYTES of an error response.
  * Errors:   an enum, and exchange_detail. No HTTP status counts as an error here. */
 #ifndef BACKUP_REPOSITORY_S3_EXCHANGE_H
@@ -28,6 +29,7 @@ struct exchange;
 
 struct exchange_options {
     const atomic_bool *is_cancelled; /* borrowed */
+    atomic_uint *progress;           /* optional, borrowed; incremented as a body is transferred */
     const char *ca_file;             /* NULL: the system's CA certificates */
     long connect_ms;                 /* 0: the default */
     bool is_direct;                  /* bypass any proxy that the environment sets */

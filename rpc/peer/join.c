@@ -8,8 +8,8 @@
 
 #include "rpc/peer/codec.h"
 #include "rpc/peer/frame.h"
-#include "rpc/wire/addr.h"
 #include "rpc/wire/filter.h"
+#include "rpc/wire/resolver.h"
 
 enum { RESPONSE_BYTES_MAX = 64 << 10 };
 
@@ -50,7 +50,7 @@ static bool socket_open(struct channel *ch, const struct addr_url *url, uint32_t
 {
     struct addr_list list;
     struct error later;
-    int err = addr_resolve_all(url, &list);
+    int err = resolver_lookup(url, &list);
     if (err != 0)
         return error_set(error, "cannot resolve the host: %s", gai_strerror(err));
     for (uint32_t i = 0; i < list.count; i++)

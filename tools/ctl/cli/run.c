@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
+#include "rpc/wire/resolver.h"
 
 static const int64_t RECEIVE_BYTES_MAX = INT32_MAX; /* etcdctl's default */
 
@@ -126,6 +127,7 @@ bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_
     const struct client_options options = {
         .endpoints = pointers,
         .endpoint_count = count,
+        .resolve = resolver_lookup,
         .dial_timeout_ms = timeout_ms(ctl, &ctl_dial_timeout_flag),
         .call_timeout_ms = timeout_ms(ctl, &ctl_command_timeout_flag),
         .receive_bytes_max =

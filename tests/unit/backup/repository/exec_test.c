@@ -42,6 +42,20 @@ static const struct {
     { "echo '1 a'; printf '1 b'", REPOSITORY_E_IO, "lines like" },
 };
 
+static bool on_progress_entry(void *owner, const struct repository_entry *entry)
+{
+    (void)entry;
+    cr_expect_gt(repository_progress(owner), 1, "only the start of the call has counted");
+    return true;
+}
+
+Test(repository_exec, output_counts_as_progress)
+{
+    struct repository *repository = command("echo '1 a'");
+    cr_assert_eq(repository_list(repository, "", "", on_progress_entry, repository), REPOSITORY_OK);
+    repository_close(repository);
+}
+
 Test(repository_exec, errors_identify_the_problem)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
