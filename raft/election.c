@@ -368,6 +368,12 @@ static void campaign(struct raft *r)
         become_candidate(r);
 }
 
+static void candidacy_extend(struct raft *r)
+{
+    raft_election_reset(r);
+    request_votes(r);
+}
+
 /* ---- election triggers ---- */
 
 /* A member that may not campaign still forgets a leader that has timed out, so that its reads wait
@@ -380,6 +386,8 @@ void raft_on_election_tick(struct raft *r)
         raft_become_follower(r, r->term, 0);
     else if (r->role == RAFT_PRE_CANDIDATE && raft_quorum_vote(r) == RAFT_QUORUM_WON)
         become_candidate(r);
+    else if (raft_witness_is_awaited(r))
+        candidacy_extend(r);
     else
         campaign(r);
 }

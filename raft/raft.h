@@ -25,8 +25,9 @@ struct raft;
 /* The limit on pending reads at one node, both local and forwarded. Further reads are refused. */
 enum { RAFT_READS_WAITING_MAX = 1024 };
 
-/* A candidate waits this many election timeouts for the witness's vote. */
-enum { RAFT_WITNESS_TIMEOUTS = 5 };
+/* A candidate waits this many election timeouts for the witness's vote, and up to the maximum
+ * while too few members respond to do without it. */
+enum { RAFT_WITNESS_TIMEOUTS = 5, RAFT_WITNESS_TIMEOUTS_MAX = 120 };
 
 /* A member is stalled if it lacks entries, and has acknowledged none for this many election
  * timeouts. Heartbeats do not show that: they also cross a link that drops large packets. A disk is

@@ -101,6 +101,7 @@ struct raft_witness {
     bool asks_now;               /* it was made in this step */
     enum raft_ballot ballot;     /* in our election, or in the one that made us leader */
     uint64_t wait_until_ms;      /* for members that have not responded */
+    uint64_t asked_ms;
     uint64_t pre_vote_retry_ms;
     uint64_t round_index; /* leader: the end of the round in which the members are catching up */
     uint64_t round_began_ms;
@@ -369,6 +370,7 @@ void raft_on_witness(struct raft *r, uint64_t term, bool is_pre, bool granted);
 void raft_on_member_dead(struct raft *r, uint64_t id);
 void raft_witness_advance(struct raft *r);               /* at the end of each step */
 uint64_t raft_witness_deadline_ms(const struct raft *r); /* when to ask the witness */
+bool raft_witness_is_awaited(const struct raft *r);      /* the candidacy must not time out */
 void raft_witness_on_leader_tick(struct raft *r);
 bool raft_witness_mutes(const struct raft *r, uint64_t from); /* its messages must be ignored */
 

@@ -146,10 +146,24 @@ static void ask_witness(struct raft *r)
         .vote = { .term = election_term(r), .half = half_of_ballots(r) },
     };
     r->witness.asks_now = true;
+    r->witness.asked_ms = r->now_ms;
     if (is_pre)
         r->witness.pre_vote_retry_ms = r->now_ms + timeout_ms;
     else
         r->election_deadline_ms = r->now_ms + RAFT_WITNESS_TIMEOUTS * timeout_ms;
+}
+
+/* A new election would discard the vote, and then wait just as long for the next. It can only help
+ * if enough members respond, which an ignored one might. */
+bool raft_witness_is_awaited(const struct raft *r)
+{
+    uint64_t limit_ms = RAFT_WITNESS_TIMEOUTS_MAX * (uint64_t)r->options.election_timeout_ms;
+    for (uint32_t i = 0; i < r->member_count; i++)
+        if (r->members[i].is_ignored)
+            return false;
+    return r->role == RAFT_CANDIDATE && has_asked_in_term(r) &&
+           r->witness.ballot == RAFT_BALLOT_NONE && raft_quorum_needs_witness(r) &&
+           r->now_ms < r->witness.asked_ms + limit_ms;
 }
 
 void raft_on_witness(struct raft *r, uint64_t term, bool is_pre, bool granted)

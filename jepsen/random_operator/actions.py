@@ -300,11 +300,11 @@ class Operator:
             self.ctl(site, "recover", "plan", node.name, *[w for w in self.source if "--cluster" not in w])
         if site is self.b and not os.path.exists(self.world.path(f"{node.name}/member/identity")):
             return  # it would bootstrap a cluster with another ID
-        archived, began_s = self.audit(), self.world.now()
+        archived = self.audit()
         self.start(site, [node], ["--force-new-cluster", *self.override(0.25)])
         forced = self.watch(site, "--force-new-cluster")
         if forced and archived and site.acked_by is node:
-            self.oracle.check_forced(forced, archived, began_s)
+            self.oracle.check_forced(forced, archived)
 
     # ---- restores ----
 

@@ -255,10 +255,9 @@ class Oracle:
             self.require(any(ends_at(revision, parent.revision) for revision in revisions),
                          f"{cluster} was restored to {list(revisions)}, but continues {parent}")
 
-    def check_forced(self, cluster, archived, began_s):
-        """A forced restart gives up none of the `archived` writes, unless it was told to or cannot read them."""
-        if not cluster.notices & {SUPERSEDED, UNRECORDED} and not overlaps(
-                self.outages[cluster.site], began_s, cluster.began_s):
+    def check_forced(self, cluster, archived):
+        """A forced restart gives up none of the `archived` writes, unless it was told to (A2)."""
+        if not cluster.notices & {SUPERSEDED, UNRECORDED}:
             self.check_includes(f"forced {cluster}", self.path(cluster.writes[0].id), map(self.writes.get, archived))
 
     def check_time(self, what, ids, target_s, archived):

@@ -112,6 +112,9 @@ static void waiver_update(struct archive *a, uint64_t now_ms)
         t->awaited != 0 || t->observed.record != 0 || t->lacks_keys ||
         (own->reason != EPOCH_PROMOTION && own->reason != EPOCH_FORCE))
         return;
+    if (own->reason == EPOCH_FORCE && a->chain.job.is_running && a->chain.job.failures == 0 &&
+        !repository_job_has_stalled(&a->chain.job, REPOSITORY_JOB_STALL_MS))
+        return; /* a slow check may yet find that the old cluster is running */
     t->is_waived = now_ms >= t->reached_ms + PATIENCE_MS;
     if (t->is_waived)
         LOG_WARNF("cannot store a timeline record: serving clients without one. Another cluster "

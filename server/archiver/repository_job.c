@@ -1,7 +1,10 @@
 #include "server/archiver/repository_job.h"
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "server/cluster/move.h"
+
+enum { PROGRESS_POLL_MS = 500 };
 
 void repository_job_init(struct repository_job *job, const struct repository_job_options *options)
 {
@@ -64,9 +67,23 @@ void repository_job_begin(struct repository_job *job, repository_job_run_fn *run
     error_clear(&job->error);
     job->objection = job->options.node ? node_move_objection(job->options.node) : NULL;
     job->is_running = true;
-    job->began_ms = io_now_ms(job->options.io);
+    job->began_ms = job->progress_ms = io_now_ms(job->options.io);
     enum io_pool pool = job->options.is_witness ? IO_POOL_WITNESS : IO_POOL_REMOTE;
     io_job_start(job->options.io, &job->io_job, pool, job_run, job_done);
+}
+
+bool repository_job_has_stalled(struct repository_job *job, uint64_t limit_ms)
+{
+    const struct repository *repository = job->repository;
+    unsigned progress = repository ? repository_progress(repository) : job->progress;
+    uint64_t now_ms = io_now_ms(job->options.io);
+    if (progress != job->progress)
+        job->progress_ms = now_ms;
+    job->progress = progress;
+    if (now_ms >= job->progress_ms + limit_ms)
+        return true;
+    io_wake_at(job->options.io, min_u64(job->progress_ms + limit_ms, now_ms + PROGRESS_POLL_MS));
+    return false;
 }
 
 bool repository_job_is(const struct io_job *io_job)

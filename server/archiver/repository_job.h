@@ -16,6 +16,9 @@
 #include "base/error.h"
 #include "server/archiver/archive.h"
 
+/* After this long without progress, a job counts as failing, although it keeps running. */
+enum { REPOSITORY_JOB_STALL_MS = 10000 };
+
 struct repository_job;
 
 typedef bool repository_job_run_fn(struct repository_job *job);
@@ -50,6 +53,8 @@ struct repository_job {
     repository_job_run_fn *run;
     repository_job_done_fn *done;
     const char *objection;
+    unsigned progress;    /* of the repository, when it was last polled */
+    uint64_t progress_ms; /* when that had changed, or the job began */
     bool is_checked;
     bool ok;
     struct io_job io_job;
@@ -64,6 +69,10 @@ bool repository_job_may_begin(const struct repository_job *job, uint64_t now_ms,
  * because the node may be gone. */
 void repository_job_begin(struct repository_job *job, repository_job_run_fn *run,
                           repository_job_done_fn *done);
+
+/* Whether the running job has made no progress for `limit_ms`. Call it in every turn; until it
+ * returns true, it schedules the turns that it needs. */
+bool repository_job_has_stalled(struct repository_job *job, uint64_t limit_ms);
 
 /* Whether this is a repository job. The simulator makes those hang. */
 bool repository_job_is(const struct io_job *io_job);

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "backup/format/marker.h"
 #include "backup/restore/trust.h"
 #include "base/log.h"
 #include "server/archiver/repository_job.h"
@@ -11,14 +12,20 @@
 
 enum {
     RETRY_MS = 500,
+    WARNING_INTERVAL_MS = 10000,
     APPLY_POLL_MS = 10, /* while the log has no space for the rest of a segment */
 };
 
 enum step { STEP_CHECK, STEP_FIND, STEP_READ };
 
-/* One repository. A job that hangs keeps its source, while the loop goes on to the next. */
+/* One repository. While it fails or hangs, the later ones are read, so that an operator who gives
+ * up on it loses no more than necessary. */
 struct source {
-    struct repository_job job;
+    struct repository_job job; /* stopped once the source is finished */
+    bool has_log;              /* `log` is filled, and no other source has added entries since */
+    uint64_t warn_ms;          /* the earliest time for the next warning */
+    uint64_t end_index;    /* beyond the local log; 0: not known to be; UINT64_MAX: unreadable */
+    struct raft_pos match; /* the local log is committed up to here */
     /* Owned by the job while it runs. */
     enum step step;
     enum remainder_err err;
@@ -29,11 +36,7 @@ struct source {
 
 struct roll_forward {
     struct roll_forward_options options;
-    size_t current; /* source; url_count: finished or stopped */
-    /* About the current source. */
-    uint64_t deadline_ms;  /* of its step; 0: not started */
-    uint64_t end_index;    /* beyond the local log; 0: not known to be; UINT64_MAX: unreadable */
-    struct raft_pos match; /* the local log is committed up to here */
+    size_t finished_count; /* of sources */
     /* The outcome so far. */
     uint64_t needed_index; /* the highest end_index that its own source could not reach */
     struct error why;      /* it could not */
@@ -42,12 +45,27 @@ struct roll_forward {
 
 /* ---- in the job ---- */
 
+static enum remainder_err archive_check(struct source *s, struct repository *r, struct error *error)
+{
+    bool has_marker;
+    enum remainder_err err = remainder_check(&s->remainder, r, error);
+    if (err != REMAINDER_ABSENT)
+        return err;
+    if (!marker_find(r, &has_marker, error))
+        return REMAINDER_FAILED;
+    if (has_marker)
+        return REMAINDER_ABSENT;
+    error_append(error,
+                 ", and may be unmounted or mistyped; if it is new, run `holdfastctl backup init`");
+    return REMAINDER_FAILED;
+}
+
 static bool step_run(struct repository_job *job)
 {
     struct source *s = LIST_ENTRY(job, struct source, job);
     switch (s->step) {
     case STEP_CHECK:
-        s->err = remainder_check(&s->remainder, job->repository, &job->error);
+        s->err = archive_check(s, job->repository, &job->error);
         break;
     case STEP_FIND:
         s->err = remainder_find(&s->remainder, job->repository, &job->error);
@@ -61,6 +79,13 @@ static bool step_run(struct repository_job *job)
 
 /* ---- on the loop ---- */
 
+static void roll_forward_stop(void *self)
+{
+    struct roll_forward *f = self;
+    for (size_t i = 0; i < f->options.url_count; i++)
+        repository_job_stop(&f->sources[i].job);
+}
+
 static void refuse(struct roll_forward *f, const char *why)
 {
     struct error text;
@@ -70,18 +95,17 @@ static void refuse(struct roll_forward *f, const char *why)
         "them, correct that or use `holdfastctl restore` instead. To give them up, start "
         "once without --backup-repository",
         why);
-    f->current = f->options.url_count;
+    roll_forward_stop(f);
     node_force_refuse(f->options.node, text.message);
 }
 
-/* A later repository may have had the entries that an earlier one could not provide. */
-static void source_end(struct roll_forward *f)
+/* Another repository may have had the entries that this one could not provide. */
+static void source_end(struct roll_forward *f, struct source *s)
 {
     struct node *node = f->options.node;
-    repository_job_stop(&f->sources[f->current].job);
-    f->deadline_ms = f->end_index = 0;
+    repository_job_stop(&s->job);
     io_wake_at(f->options.io, io_now_ms(f->options.io));
-    if (++f->current < f->options.url_count)
+    if (++f->finished_count < f->options.url_count)
         return;
     if (node_machine_state(node)->applied.index < f->needed_index)
         refuse(f, f->why.message);
@@ -89,29 +113,29 @@ static void source_end(struct roll_forward *f)
         node_force_proceed(node);
 }
 
-static void source_give_up(struct roll_forward *f, const char *why)
+static void source_give_up(struct roll_forward *f, struct source *s, const char *why)
 {
-    if (f->end_index == 0)
-        LOG_WARNF("cannot use the archive; continuing without it. "
+    if (s->end_index == 0)
+        LOG_WARNF("the repository has no timeline that continues this member's log. "
                   "Acknowledged writes that this member lacks will be missing from the new cluster",
-                  log_number("repository", f->current + 1), log_text("why", why));
-    if (f->end_index > f->needed_index) {
-        f->needed_index = f->end_index;
+                  log_number("repository", (size_t)(s - f->sources) + 1), log_text("why", why));
+    if (s->end_index > f->needed_index) {
+        f->needed_index = s->end_index;
         error_set(&f->why, "%s", why);
     }
-    source_end(f);
+    source_end(f, s);
 }
 
-static void on_found(struct roll_forward *f, const struct remainder *m)
+static void on_found(struct source *s, const struct remainder *m)
 {
-    f->match = m->at;
+    s->match = m->at;
     if (m->at.index < m->end.index) {
-        f->end_index = m->end.index;
+        s->end_index = m->end.index;
         LOG_INFOF("the archive has entries that this member lacks; replaying them",
                   log_number("after-index", m->at.index), log_number("last-index", m->end.index));
     }
     if (error_is_set(&m->unreadable))
-        f->end_index = UINT64_MAX;
+        s->end_index = UINT64_MAX;
 }
 
 static void step_done(struct repository_job *job, bool ok)
@@ -119,23 +143,24 @@ static void step_done(struct repository_job *job, bool ok)
     struct roll_forward *f = job->options.owner;
     struct source *s = LIST_ENTRY(job, struct source, job);
     if (!ok) {
-        IGNORE(!repository_job_defer(job, RETRY_MS, job->error.message), "logged at the deadline");
+        IGNORE(!repository_job_defer(job, RETRY_MS, job->error.message), "wait_report logs it");
         return;
     }
     error_clear(&job->last_error);
-    f->deadline_ms = io_now_ms(f->options.io) + ROLL_FORWARD_STEP_MS;
+    if (!s->has_log)
+        return;
     if (s->err == REMAINDER_OK) {
         if (s->step == STEP_FIND)
-            on_found(f, &s->remainder);
+            on_found(s, &s->remainder);
         s->step = s->step == STEP_CHECK ? STEP_FIND : STEP_READ;
     } else if (s->err == REMAINDER_END) {
         LOG_INFOF("this member has every entry that is in the archive",
                   log_number("last-index", s->remainder.end.index));
-        source_end(f);
+        source_end(f, s);
     } else {
         if (s->err == REMAINDER_UNUSABLE && s->step != STEP_READ)
-            f->end_index = UINT64_MAX;
-        source_give_up(f, job->error.message);
+            s->end_index = UINT64_MAX;
+        source_give_up(f, s, job->error.message);
     }
 }
 
@@ -144,7 +169,11 @@ static bool source_begin(struct source *s, const struct node *node)
     const struct machine_state *state = node_machine_state(node);
     const struct node_status status = node_status(node);
     size_t count = (size_t)(status.last_index - state->applied.index);
-    s->remainder.log = &s->log;
+    pending_segment_drop(&s->pending);
+    free(s->log.terms);
+    s->has_log = true;
+    s->step = STEP_CHECK;
+    s->remainder = (struct remainder){ .log = &s->log };
     s->log = (struct local_log){ .cluster_id = status.cluster_id,
                                  .history = node_lineage(node)->history,
                                  .applied = state->applied,
@@ -156,13 +185,13 @@ static bool source_begin(struct source *s, const struct node *node)
     return s->log.terms != NULL;
 }
 
-/* Applying a segment may take long, so the repository's time starts afterwards. */
 static void feed(struct roll_forward *f, struct source *s, uint64_t now_ms)
 {
-    f->deadline_ms = now_ms + ROLL_FORWARD_STEP_MS;
-    node_follow_commit_to(f->options.node, f->match);
+    for (size_t i = 0; i < f->options.url_count; i++)
+        f->sources[i].has_log = &f->sources[i] == s;
+    node_follow_commit_to(f->options.node, s->match);
     enum pending_segment_outcome outcome = PENDING_SEGMENT_AGAIN;
-    if (node_status(f->options.node).commit_index >= f->match.index)
+    if (node_status(f->options.node).commit_index >= s->match.index)
         outcome = pending_segment_feed(&s->pending, f->options.node);
     if (outcome == PENDING_SEGMENT_CONFLICT)
         refuse(f, "they conflict with entries that this member has applied");
@@ -172,41 +201,53 @@ static void feed(struct roll_forward *f, struct source *s, uint64_t now_ms)
     io_wake_at(f->options.io, now_ms + (outcome == PENDING_SEGMENT_AGAIN ? APPLY_POLL_MS : 0));
 }
 
-static void on_deadline(struct roll_forward *f, const struct source *s)
+/* A2: however long this lasts, only the operator may give up on the archive. */
+static void wait_report(struct roll_forward *f, struct source *s, uint64_t now_ms)
 {
-    struct error why = s->job.last_error;
-    if (!error_is_set(&why))
-        error_set(&why, "the repository did not respond within %d s",
-                  (s->step == STEP_CHECK ? ROLL_FORWARD_CONTACT_MS : ROLL_FORWARD_STEP_MS) / 1000);
-    source_give_up(f, why.message);
+    static const char hint[] = "restore access to the repository. To give up the writes that only "
+                               "the archive has, start once without --backup-repository";
+    if (now_ms >= s->warn_ms) {
+        LOG_WARNF("--force-new-cluster is waiting for the archive, which may have acknowledged "
+                  "writes that this member lacks",
+                  log_number("repository", (size_t)(s - f->sources) + 1),
+                  log_text("why", s->job.last_error.message), log_text("hint", hint));
+        s->warn_ms = now_ms + WARNING_INTERVAL_MS;
+    }
+    io_wake_at(f->options.io, s->warn_ms);
+}
+
+static void source_turn(struct roll_forward *f, struct source *s, uint64_t now_ms)
+{
+    uint64_t wake_ms = UINT64_MAX;
+    if (node_succession(f->options.node)->is_restored) { /* its log ends at the recovery target */
+        source_end(f, s);
+        return;
+    }
+    if (!repository_job_may_begin(&s->job, now_ms, &wake_ms))
+        io_wake_at(f->options.io, wake_ms);
+    else if (!s->has_log && !source_begin(s, f->options.node))
+        refuse(f, "out of memory");
+    else if (s->pending.block)
+        feed(f, s, now_ms);
+    else
+        repository_job_begin(&s->job, step_run, step_done);
+    if (s->job.is_running && !error_is_set(&s->job.last_error) &&
+        repository_job_has_stalled(&s->job, REPOSITORY_JOB_STALL_MS))
+        error_set(&s->job.last_error, "the repository does not respond");
 }
 
 static void roll_forward_turn_end(void *self)
 {
     struct roll_forward *f = self;
-    if (f->current == f->options.url_count)
-        return;
-    struct source *s = &f->sources[f->current];
     uint64_t now_ms = io_now_ms(f->options.io);
-    if (node_succession(f->options.node)->is_restored) { /* its log ends at the recovery target */
-        source_end(f);
-        return;
-    }
-    if (f->deadline_ms == 0) {
-        f->deadline_ms = now_ms + ROLL_FORWARD_CONTACT_MS;
-        if (!source_begin(s, f->options.node)) {
-            refuse(f, "out of memory");
+    for (struct source *s = f->sources; s < f->sources + f->options.url_count; s++) {
+        if (s->job.is_stopped)
+            continue;
+        source_turn(f, s, now_ms);
+        if (!error_is_set(&s->job.last_error))
             return;
-        }
+        wait_report(f, s, now_ms);
     }
-    uint64_t wake_ms = f->deadline_ms;
-    if (!s->job.is_running && s->pending.block)
-        feed(f, s, now_ms);
-    else if (now_ms >= f->deadline_ms)
-        on_deadline(f, s);
-    else if (repository_job_may_begin(&s->job, now_ms, &wake_ms))
-        repository_job_begin(&s->job, step_run, step_done);
-    io_wake_at(f->options.io, wake_ms);
 }
 
 /* ---- life cycle ---- */
@@ -227,13 +268,6 @@ struct roll_forward *roll_forward_open(const struct roll_forward_options *option
                                                               .owner = f });
     io_wake_at(options->io, io_now_ms(options->io));
     return f;
-}
-
-static void roll_forward_stop(void *self)
-{
-    struct roll_forward *f = self;
-    for (; f->current < f->options.url_count; f->current++)
-        repository_job_stop(&f->sources[f->current].job);
 }
 
 static bool roll_forward_is_idle(const void *self)

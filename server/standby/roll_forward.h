@@ -6,24 +6,21 @@
  * start again, with or without the flag. There are three outcomes:
  *
  *   the log has reached the end of the archive       the cluster is formed (server/cluster/force.h)
- *   nothing is known: the repository does not        likewise, after a warning
- *     respond, or has no timeline for this log
+ *   the repository has no timeline for this log      likewise, after a warning
  *   the archive has more than could be replayed      the node exits, and says what to do
+ *
+ * A repository that fails, hangs or may be unmounted gives no outcome: the node waits, and says
+ * why.
  *
  * Owner:    the daemon.
  * Lifetime: from roll_forward_open until its component is freed. Stop it before the node closes.
  * Thread:   the loop's. The repositories are used only in jobs.
- * Bounds:   memory: one log file. Time: see below. */
+ * Bounds:   memory: one log file per repository. There is no time limit (A2). */
 #ifndef SERVER_STANDBY_ROLL_FORWARD_H
 #define SERVER_STANDBY_ROLL_FORWARD_H
 
 #include "base/component.h"
 #include "server/archiver/archive.h"
-
-enum {
-    ROLL_FORWARD_CONTACT_MS = 5000, /* for a repository's first response */
-    ROLL_FORWARD_STEP_MS = 60000,   /* after that, for listing the log or reading one file */
-};
 
 /* All pointers are borrowed. */
 struct roll_forward_options {

@@ -17,7 +17,6 @@ enum {
     /* If promoted by a peer, it waits this long for a failing archive, which may save a snapshot
      * transfer. */
     BY_PEER_TIMEOUT_MS = 5000,
-    STALL_MS = 10000, /* after this long, a repository job counts as failing */
 };
 
 void standby_fail(struct standby *s, const char *why)
@@ -269,14 +268,13 @@ static void follow_turn(struct standby *s, uint64_t now_ms)
  * it. */
 static void stall_turn(struct standby *s, uint64_t now_ms)
 {
-    uint64_t stall_ms = s->job.began_ms + STALL_MS;
-    io_wake_at(s->config->io, now_ms < stall_ms ? stall_ms : now_ms + ROLE_POLL_MS);
-    if (now_ms < stall_ms)
+    if (!repository_job_has_stalled(&s->job, REPOSITORY_JOB_STALL_MS))
         return;
-    if (s->stalled_ms != stall_ms &&
+    io_wake_at(s->config->io, now_ms + ROLE_POLL_MS);
+    if (s->stalled_ms != s->job.began_ms &&
         repository_job_defer(&s->job, 0, "the repository does not respond"))
         LOG_WARNF("cannot follow the archive", log_text("why", s->job.last_error.message));
-    s->stalled_ms = stall_ms;
+    s->stalled_ms = s->job.began_ms;
     if (s->state != STANDBY_FOLLOWING || s->log_receiver.hash_differs ||
         role_change_is_pending(&s->change, now_ms))
         return;
@@ -324,6 +322,7 @@ void standby_init(struct standby *s, const struct role_config *config)
     s->late_join.config = s->group_check.config = config;
     s->change = (struct role_change){ .config = config, .on_failure = on_role_change_failure };
     s->needs_rescan = true;
+    s->stalled_ms = UINT64_MAX;
     s->opened_ms = s->progress_ms = s->responded_ms = io_now_ms(config->io);
     role_job_init(&s->job, config, s);
     probe_init(&s->probe, config->io, config->node, config->members, config->member_count);

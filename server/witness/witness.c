@@ -17,7 +17,8 @@ enum {
     PROBE_INTERVAL_MS = 30000,
     /* After a failure, and while the leader depends on the witness and must notice its closing. */
     RETRY_MS = 3000,
-    JOB_TIMEOUT_MIN_MS = 5000,
+    STALL_MS_MIN = 5000,
+    STALL_DOUBLINGS_MAX = 4,
 };
 
 struct witness {
@@ -26,6 +27,7 @@ struct witness {
     uint32_t election_timeout_ms;
     bool is_voting;              /* the job carries out `ask` */
     bool is_cancelled;           /* the job has run out of time */
+    uint32_t stall_count;        /* jobs that have stalled since one succeeded quickly */
     uint64_t ended_ms;           /* of the last job; 0: none yet */
     uint64_t closed_id;          /* the predecessor's witness, once that needs no more closing */
     uint64_t refusal_number;     /* the record whose refusal was logged */
@@ -71,6 +73,11 @@ static void job_begin(struct witness *w, uint64_t id, repository_job_run_fn *run
     repository_job_begin(&w->job, run, done);
 }
 
+static uint64_t stall_ms(const struct witness *w)
+{
+    return max_u64(RAFT_WITNESS_TIMEOUTS * (uint64_t)w->election_timeout_ms, STALL_MS_MIN);
+}
+
 /* A cancelled handle stays cancelled, so the next job opens another. */
 static void job_finish(struct witness *w, bool ok)
 {
@@ -79,6 +86,8 @@ static void job_finish(struct witness *w, bool ok)
         repository_job_close(job);
         error_set(&job->error, "the repository did not respond in time");
     }
+    if (ok && io_now_ms(job->options.io) < job->began_ms + stall_ms(w))
+        w->stall_count = 0;
     w->is_cancelled = w->is_voting = false;
     if (!ok && repository_job_defer(job, 0, job->error.message))
         LOG_WARNF("cannot use the witness", log_text("why", job->error.message));
@@ -114,15 +123,17 @@ static void job_end(struct witness *w, bool ok)
                         ok ? NULL : w->job.error.message);
 }
 
-/* A vote does not wait long for a probe that hangs. */
+/* A new connection may help a job that has stalled. But the repository may also just be slow, so
+ * the next job gets twice as long. A vote does not wait long for any other job. */
 static void job_watch(struct witness *w, uint64_t now_ms)
 {
-    uint64_t timeout_ms =
-        max_u64(RAFT_WITNESS_TIMEOUTS * (uint64_t)w->election_timeout_ms, JOB_TIMEOUT_MIN_MS);
-    if (node_witness_has_ask(w->node) && !w->is_voting)
-        timeout_ms = w->election_timeout_ms;
-    if (now_ms < w->job.began_ms + timeout_ms) {
-        io_wake_at(w->job.options.io, w->job.began_ms + timeout_ms);
+    uint64_t limit_ms = stall_ms(w) << min_u64(w->stall_count, STALL_DOUBLINGS_MAX);
+    uint64_t yield_ms = w->job.began_ms + w->election_timeout_ms;
+    bool has_stalled = repository_job_has_stalled(&w->job, limit_ms);
+    if (!has_stalled && (w->is_voting || !node_witness_has_ask(w->node)))
+        return;
+    if (!has_stalled && now_ms < yield_ms) {
+        io_wake_at(w->job.options.io, yield_ms);
         return;
     }
     struct repository *repository = w->job.repository;
@@ -132,6 +143,7 @@ static void job_watch(struct witness *w, uint64_t now_ms)
     }
     repository_cancel(repository);
     w->is_cancelled = true;
+    w->stall_count += has_stalled;
 }
 
 static enum repository_err open_without_flag(struct repository **ret_repository, const char *url,

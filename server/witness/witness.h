@@ -9,8 +9,8 @@
  * Owner:    the daemon, which registers it as a component that closes after the node.
  * Thread:   the event loop. The repository is used on a thread of its own, because the archive's
  *           may be blocked for minutes.
- * Bounds:   one job at a time, which is cancelled after five election timeouts, or 5 s if that is
- *           longer.
+ * Bounds:   one job at a time, which is cancelled after five election timeouts without progress, or
+ *           5 s if that is longer. The limit doubles while jobs keep exceeding it.
  * Errors:   reported to the node (node_witness_report), logged, and retried. */
 #ifndef SERVER_WITNESS_WITNESS_H
 #define SERVER_WITNESS_WITNESS_H

@@ -1,6 +1,7 @@
 """--force-new-cluster and `recover plan` on a member that is behind the archive."""
 
 import json
+import pathlib
 import shutil
 
 import pytest
@@ -51,9 +52,40 @@ def test_a_forced_member_replays_the_archive_once_it_can_decrypt_it(survivor, ba
     assert reply["header"]["revision"] == reply["kvs"][0]["mod_revision"] + BUMP
 
 
-def test_a_hung_repository_does_not_prevent_a_forced_restart(survivor, backup):
+def test_a_forced_member_waits_for_a_repository_that_is_not_mounted(survivor, backup, tmp_path):
+    mount = tmp_path / "mount"
+    mount.mkdir()
+    replace_flag(survivor, "--backup-repository", f"file://{mount}")
+    replace_flag(survivor, "--backup-keys", backup.all_keys())
+    survivor.start().wait_for("may be unmounted")
+    for entry in sorted(pathlib.Path(backup.url[7:]).iterdir(), key=pathlib.Path.is_file):  # the marker comes last
+        entry.rename(mount / entry.name)
+    assert get(survivor.wait_ready(), "late") == "acknowledged"
+
+
+def test_a_forced_member_reads_the_other_repositories_while_it_waits(survivor, backup, tmp_path):
+    replace_flag(survivor, "--backup-repository", f"file://{tmp_path}/lost")
+    replace_flag(survivor, "--backup-keys", backup.all_keys())
+    survivor.flags += ["--backup-repository", backup.url]
+    survivor.start().wait_for("is waiting for the archive").wait_for("has every entry that is in the archive").stop()
+    assert "now the only member" not in survivor.log
+    survivor.flags = ["--force-new-cluster"]
+    assert get(survivor.start().wait_ready(), "late") == "acknowledged"
+
+
+def test_recover_plan_says_what_it_could_not_check(survivor, backup):
+    plan = ["recover", "plan", survivor.data_dir]
+    assert "A forced member waits for the archive" in ctl(*plan, "--repository=exec:exit 44 #", check=False)
+    assert "Not checked: the archive" in ctl(*plan, "--repository=")
+    assert "Not checked: any other repository" in backup.ctl(*plan)
+
+
+def test_only_the_operator_gives_up_on_a_hung_repository(survivor, backup):
     replace_flag(survivor, "--backup-repository", "exec:exec sleep 1000 #")
-    survivor.start().wait_for("the repository did not respond within 5 s").wait_ready()
+    survivor.start().wait_for("the repository does not respond").stop()
+    assert "start once without --backup-repository" in survivor.log and "now the only member" not in survivor.log
+    survivor.flags = ["--force-new-cluster"]
+    survivor.start().wait_ready()
     holdfastctl(survivor.endpoint, "put", "key", "value")
     survivor.stop()
     plan = backup.ctl("recover", "plan", survivor.data_dir, check=False)

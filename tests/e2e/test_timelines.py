@@ -296,7 +296,9 @@ def test_a_forced_restart_gives_up_archived_writes_only_on_request(root, tmp_pat
         shutil.rmtree(node.data_dir)
         shutil.move(stale, node.data_dir)
         away = root.rename(root.with_name("away"))
-        node.flags.append("--force-new-cluster")
+        flags, node.flags = node.flags, ["--force-new-cluster"]
+        node.start().wait_for("this member is now the only member").stop()
+        node.flags = flags
         node.start().wait_for("serving clients without one")
         away.rename(root)
         node.wait_for("has entries that this cluster lacks")

@@ -114,6 +114,7 @@ struct sim_host {
     bool drops_join_queries; /* those that are sent to it */
     const char *stale_url;   /* join queries for this URL reach it, as through stale DNS; or NULL */
     uint32_t repository_call_us;       /* the latency of each call to it */
+    uint32_t lookup_ms;                /* each repository or witness job first waits for DNS */
     bool cannot_list_log;              /* the rest of the repository works for it */
     bool has_late_puts;                /* its puts time out, and may take effect later */
     enum exit_code expected_exit_code; /* expected by a scenario; suppresses the restart */

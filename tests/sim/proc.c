@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "backup/repository/kind.h"
 #include "base/assert.h"
 #include "server/archiver/repository_job.h"
 #include "tests/sim/check.h"
@@ -350,6 +351,16 @@ static void job_hang(struct sim_job *j)
     event_set(&p->sim->events, &j->due, p->sim->now_us + JOB_HUNG_POLL_US);
 }
 
+/* This is worse than a real resolver, which would cache the address. */
+static bool job_awaits_lookup(const struct sim_job *j)
+{
+    const struct repository_job *job = LIST_ENTRY(j->job, struct repository_job, io_job);
+    const struct repository *repository = job->repository;
+    return j->proc->host->lookup_ms > 0 && !job->is_stopped &&
+           !(repository && repository->is_cancelled) &&
+           io_now_ms(job->options.io) < job->began_ms + j->proc->host->lookup_ms;
+}
+
 static void job_on_due(void *owner)
 {
     struct sim_job *j = owner;
@@ -358,7 +369,8 @@ static void job_on_due(void *owner)
         event_set(&p->sim->events, &j->due, p->sim->now_us + JOB_DONE_MAX_US);
         return;
     }
-    if (p->host->is_repository_hung && repository_job_is(j->job) && !j->has_run) {
+    if (repository_job_is(j->job) && !j->has_run &&
+        (p->host->is_repository_hung || job_awaits_lookup(j))) {
         job_hang(j);
         return;
     }

@@ -6,7 +6,6 @@
 
 #include "rpc.pb-c.h"
 #include "server/node/inspect.h"
-#include "server/standby/roll_forward.h"
 #include "tests/sim/check.h"
 #include "tests/sim/directory.h"
 #include "tests/sim/fake_repository.h"
@@ -219,21 +218,54 @@ static void test_damaged(struct scenario_run *s)
     scenario_expect(s, scenario_term(s) < term + 100, "the refused member began an epoch");
 }
 
-static void test_unreachable(struct scenario_run *s)
+/* Returns the survivor, which is stopped and lacks archived writes. */
+static uint32_t begin_behind(struct scenario_run *s)
 {
     uint32_t survivor = begin(s);
-    uint64_t kept_index = sim_check_applied(s->sim);
     scenario_isolate(s, survivor);
     write_without(s, survivor);
     lose_quorum(s, survivor);
-    sim_check_may_lose(s->sim, kept_index);
-    scenario_host(s, survivor)->is_cut_off = true;
-    uint64_t began_us = s->sim->now_us;
+    return survivor;
+}
+
+static void expect_waiting(struct scenario_run *s, uint32_t survivor)
+{
     scenario_start_node(s, survivor);
-    scenario_wait_serving(s, survivor);
-    scenario_expect(s, s->sim->now_us - began_us < 3000ull * ROLL_FORWARD_CONTACT_MS,
-                    "the member waited too long for the repository");
-    expect_recovered(s, survivor, "first", 0);
+    scenario_advance(s, 3 * TIMEOUT_MS);
+    const struct node *node = sim_host_node(scenario_host(s, survivor));
+    scenario_expect(s, node && node_status(node).new_cluster_due,
+                    "A2: the member gave up on the archive");
+}
+
+static void test_unreachable(struct scenario_run *s)
+{
+    uint32_t survivor = begin_behind(s);
+    scenario_host(s, survivor)->is_cut_off = true;
+    expect_waiting(s, survivor);
+    scenario_host(s, survivor)->is_cut_off = false;
+    expect_recovered(s, survivor, "last", 0);
+}
+
+static void test_hung(struct scenario_run *s)
+{
+    uint32_t survivor = begin_behind(s);
+    scenario_host(s, survivor)->is_repository_hung = true;
+    expect_waiting(s, survivor);
+    scenario_host(s, survivor)->is_repository_hung = false;
+    expect_recovered(s, survivor, "last", 0);
+}
+
+static void test_slow(struct scenario_run *s)
+{
+    uint32_t survivor = begin_behind(s);
+    struct sim_host *h = scenario_host(s, survivor);
+    h->lookup_ms = 5000 + (uint32_t)prng_below(&s->rng, TIMEOUT_MS / 4);
+    h->repository_call_us = (uint32_t)prng_below(&s->rng, 1000000);
+    scenario_start_node(s, survivor);
+    /* Observing the old timeline takes one job for each second of its heartbeat timeout. */
+    scenario_advance(s, 40 * (h->lookup_ms + FAKE_REPOSITORY_DELAY_US_MAX / 1000));
+    expect_recovered(s, survivor, "last", 0);
+    h->lookup_ms = h->repository_call_us = 0;
 }
 
 const struct scenario scenarios_of_forcing[] = {
@@ -251,7 +283,11 @@ const struct scenario scenarios_of_forcing[] = {
       .nodes = 3, .backup = ARCHIVE_ONLY },
     { "force-damaged-archive", "a forced member refuses to drop archived writes", test_damaged,
       .nodes = 3, .backup = ARCHIVE_ONLY },
-    { "force-without-repository", "an unreachable repository delays a forced member only briefly",
+    { "force-without-repository", "a forced member waits for an unreachable repository",
       test_unreachable, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "force-hung-repository", "and for one that hangs", test_hung, .nodes = 3,
+      .backup = ARCHIVE_ONLY },
+    { "force-slow-repository", "it uses one that is slow, or slow to resolve", test_slow,
+      .nodes = 3, .backup = ARCHIVE_ONLY },
     { 0 },
 };

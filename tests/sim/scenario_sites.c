@@ -582,11 +582,25 @@ static void test_alone_keeps_leader(struct scenario_run *s)
     scenario_heal(s);
 }
 
+static void test_slow_witness(struct scenario_run *s)
+{
+    uint32_t lost = begin(s);
+    struct sim_host *h = scenario_host(s, 1 - lost % 2);
+    h->lookup_ms = 6000 + (uint32_t)prng_below(&s->rng, LONG_MS);
+    site_power_off(s, lost);
+    expect_value(s, expect_continues(s, lost + 1, 6 * h->lookup_ms), "before");
+    h->lookup_ms = 0;
+    site_start(s, lost);
+    wait_tolerant(s);
+}
+
 const struct scenario scenarios_of_sites[] = {
     { "site-lost", "either of two members continues without the other", test_site_lost, .nodes = 2,
       .has_witness = true },
     { "site-lost-4", "either pair of four members continues alone", test_site_lost, .nodes = 4,
       .has_witness = true },
+    { "site-slow-witness", "a witness that takes many election timeouts still elects a leader",
+      test_slow_witness, .nodes = 2, .has_witness = true },
     { "site-killed", "a member quickly notices that the other was killed", test_member_killed,
       .nodes = 2, .has_witness = true },
     { "site-damaged", "the witness lets one of two members repair its store", test_damaged_store,

@@ -72,14 +72,6 @@ void oracle_permit(struct oracle *o, enum oracle_permit_kind kind, uint32_t host
         (struct oracle_permit){ kind, host, value, o->sim->now_us, UINT64_MAX };
 }
 
-bool oracle_is_pending(const struct oracle *o, enum oracle_permit_kind kind, uint32_t host)
-{
-    for (const struct oracle_permit *p = o->permits; p < o->permits + o->permit_count; p++)
-        if (p->kind == kind && p->host == host && p->until_us == UINT64_MAX)
-            return true;
-    return false;
-}
-
 static void permits_end(struct oracle *o, uint32_t host, uint64_t before_us, uint64_t until_us)
 {
     for (struct oracle_permit *p = o->permits; p < o->permits + o->permit_count; p++)

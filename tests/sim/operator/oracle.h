@@ -144,7 +144,6 @@ void oracle_on_ack(struct oracle *o, const struct oracle_ack *ack);
 
 void oracle_permit(struct oracle *o, enum oracle_permit_kind kind, uint32_t host, uint64_t value);
 /* Whether such a permit may still take effect. */
-bool oracle_is_pending(const struct oracle *o, enum oracle_permit_kind kind, uint32_t host);
 void oracle_on_force(struct oracle *o, uint32_t host);
 void oracle_on_wipe(struct oracle *o, uint32_t host);
 void oracle_on_rollback(struct oracle *o, bool loses_records);

@@ -212,7 +212,10 @@ static void force(struct action *a)
             world_stop(peer, false);
     if (!one_in(a, 4))
         world_force_again(h);
-    world_start(h, flags);
+    if (h->fault != WORLD_HEALTHY && is_alone && is_member(h))
+        world_force_without_archive(h, flags);
+    else
+        world_start(h, flags);
 }
 
 static struct recovery_target target_choose(struct action *a)
@@ -376,6 +379,7 @@ static struct world_shape shape_choose(uint64_t seed)
     shape.has_lease = one_in(&a, 3);
     shape.streams = one_in(&a, 3);
     shape.has_twin = shape.sizes[0] == 1 && !one_in(&a, 4);
+    shape.lookup_ms = one_in(&a, 2) ? below(&a, 12000) : 0;
     return shape;
 }
 

@@ -92,6 +92,20 @@ static void test_force_beside(struct scenario_run *s)
     world_close(w);
 }
 
+static void test_force_beside_slowly(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
+    scenario_isolate(s, 0);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    w->hosts[0].host->lookup_ms = 5000;
+    world_start(&w->hosts[0], (struct world_flags){ .forces = true });
+    world_advance(w, 30 * w->hosts[0].host->lookup_ms);
+    const struct node *node = sim_host_node(w->hosts[0].host);
+    scenario_expect(s, node && node_is_fenced(node) && w->hosts[0].acked == 0,
+                    "the forced member has not waited for its fence");
+    world_close(w);
+}
+
 /* Without the repository, the forced member serves clients, but it has superseded nothing. */
 static void test_force_unrecorded(struct scenario_run *s)
 {
@@ -99,7 +113,7 @@ static void test_force_unrecorded(struct scenario_run *s)
     scenario_isolate(s, 0);
     world_fault_set(&w->hosts[0], WORLD_CUT_OFF);
     world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
-    world_start(&w->hosts[0], (struct world_flags){ .forces = true });
+    world_force_without_archive(&w->hosts[0], (struct world_flags){ .forces = true });
     uint32_t acked = w->hosts[0].acked;
     world_advance(w, DECISION_MS);
     scenario_expect(s, w->hosts[0].acked > acked, "the forced member serves no clients");
@@ -169,7 +183,7 @@ static struct world *begin_unrecorded_twice(struct scenario_run *s)
     expect_success(w, command_promote(&w->hosts[SECOND], flags, WORLD_PATIENCE_MS));
     world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
     world_force_again(&w->hosts[SECOND]);
-    world_start(&w->hosts[SECOND], (struct world_flags){ .forces = true });
+    world_force_without_archive(&w->hosts[SECOND], (struct world_flags){ .forces = true });
     return w;
 }
 
@@ -413,6 +427,8 @@ const struct scenario scenarios_of_operators[] = {
       test_stale_force, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "force-beside-majority", "a forced member does not stop a majority that is still archiving",
       test_force_beside, .nodes = 5, .backup = ARCHIVE_ONLY },
+    { "force-beside-slowly", "nor does it serve clients while a slow repository is checked",
+      test_force_beside_slowly, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "force-unrecorded", "nor does one that serves clients without a timeline record",
       test_force_unrecorded, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "restore-then-force", "a leftover --force-new-cluster does not undo a point-in-time recovery",

@@ -222,15 +222,6 @@ void world_stop(struct world_host *h, bool is_graceful)
     h->is_enabled = false;
 }
 
-/* A forced member that cannot read the archive warns, and continues without it. */
-static void rewind_permit(struct world_host *h)
-{
-    struct oracle *o = &h->world->oracle;
-    if (h->healthy_us > h->world->sim->now_us &&
-        oracle_is_pending(o, PERMIT_RECOVERY, h->host->index))
-        oracle_permit(o, PERMIT_REWIND, h->host->index, 0);
-}
-
 void world_start(struct world_host *h, struct world_flags flags)
 {
     struct oracle *o = &h->world->oracle;
@@ -249,7 +240,6 @@ void world_start(struct world_host *h, struct world_flags flags)
         oracle_permit(o, PERMIT_SUPERSEDE, index, flags.supersedes);
     if (flags.start_over.history != 0)
         oracle_permit(o, PERMIT_START_OVER, index, flags.start_over.history);
-    rewind_permit(h);
     h->is_unseen &= !flags.forces;
     h->flags = flags;
     h->is_enabled = true;
@@ -306,6 +296,21 @@ void world_force_again(struct world_host *h)
         data_directory_rearm(h->host);
 }
 
+/* No client writes meanwhile, because the oracle assumes that every member has the repository. */
+void world_force_without_archive(struct world_host *h, struct world_flags flags)
+{
+    enum { FORCE_MS = 500 };
+    world_start(h, flags);
+    if (h->world->sim->has_failed || h->fault == WORLD_PAUSED || !h->has_data)
+        return;
+    sim_trace_line(h->world->sim, "%s starts once without --backup-repository", h->host->name);
+    oracle_permit(&h->world->oracle, PERMIT_REWIND, h->host->index, 0);
+    h->host->flags.backup_repositories.count = 0;
+    IGNORE(sim_host_start(h->host), "world_start handles its exit code");
+    sim_run_until(h->world->sim, h->world->sim->now_us + FORCE_MS * 1000);
+    world_start(h, flags);
+}
+
 /* ---- faults ---- */
 
 void world_fault_set(struct world_host *h, enum world_fault fault)
@@ -324,13 +329,13 @@ void world_fault_set(struct world_host *h, enum world_fault fault)
     host->is_cut_off = fault == WORLD_CUT_OFF;
     host->is_repository_hung = fault == WORLD_HUNG;
     host->repository_call_us = fault == WORLD_SLOW ? SLOW_CALL_US : 0;
+    host->lookup_ms = fault == WORLD_SLOW ? h->world->shape.lookup_ms : 0;
     host->has_late_puts = fault == WORLD_LATE_PUTS;
     fake_repository_land_late_puts(host->sim->fake_repository);
     if (fault == WORLD_PAUSED)
         sim_host_pause(host);
     else
         sim_host_resume(host);
-    rewind_permit(h);
 }
 
 void world_heal(struct world *w)

@@ -29,6 +29,7 @@ struct world_shape {
     /* If not 0, all hosts have --if-empty=restore, and this many are initial
      * members. Only the first site has hosts. */
     uint32_t restoring_initial_count;
+    uint32_t lookup_ms; /* the latency of DNS during WORLD_SLOW */
 };
 
 /* The flags that an operator edits. They stay until the next edit. */
@@ -114,6 +115,8 @@ void world_disks_copy(struct world *w, uint32_t site, struct disk_copy ret_copie
 void world_disks_install(struct world *w, uint32_t site, struct disk_copy copies[SIM_NODES_MAX]);
 /* Stops the host so that --force-new-cluster applies again. */
 void world_force_again(struct world_host *h);
+/* Like world_start, after one start with these flags but no repository. */
+void world_force_without_archive(struct world_host *h, struct world_flags flags);
 void world_fault_set(struct world_host *h, enum world_fault fault);
 void world_heal(struct world *w); /* ends all faults and partitions */
 

@@ -216,6 +216,17 @@ Test(raft_witness, only_the_vote_for_this_election_counts)
     rig_close(&rig);
 }
 
+Test(raft_witness, a_slow_vote_is_awaited_until_enough_members_respond)
+{
+    struct rig rig = asking("12 W", "1");
+    rig_tick(&rig, 5000);
+    cr_assert_eq(role_of(&rig), RAFT_CANDIDATE);
+    member_votes(&rig, 2, false);
+    rig_tick(&rig, 151);
+    cr_assert_eq(role_of(&rig), RAFT_PRE_CANDIDATE);
+    rig_close(&rig);
+}
+
 Test(raft_witness, has_what_the_whole_half_has)
 {
     struct rig rig = leading("1234 W", "12");

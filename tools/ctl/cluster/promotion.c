@@ -126,14 +126,19 @@ void promotion_poll(struct promotion *p)
 /* ---- waiting ---- */
 
 /* An archive that fails intermittently makes the first two phases alternate, so the whole wait has
- * a limit too. */
+ * a limit too. That starts again while the standby replays changes, unless the archive has failed.
+ */
 bool promotion_wait(struct promotion *p)
 {
     uint64_t end_ms = clock_now_ms() + 3 * STANDBY_TIMEOUT_MS;
     unsigned explained = 0; /* a bit for each phase */
+    bool is_replaying = true;
     for (promotion_poll(p); p->phase < PROMOTION_FAILED; promotion_poll(p)) {
         uint64_t now_ms = clock_now_ms();
         bool is_lease = p->phase == PROMOTION_LEASE;
+        is_replaying &= p->phase == PROMOTION_PENDING;
+        if (is_replaying)
+            end_ms = p->since_ms + 3 * STANDBY_TIMEOUT_MS;
         if (!is_lease &&
             (now_ms > p->since_ms + STANDBY_TIMEOUT_MS || now_ms > end_ms + p->lease_ms))
             return ctl_fail(&p->why, CTL_EXIT_ERROR,

@@ -131,8 +131,13 @@ static bool forecast_make(const struct ctl *ctl, const struct data_dir_info *bes
                         error.message, best->dir);
     return err == REMAINDER_END ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "cannot tell whether the archive has later writes than %s: %s", best->dir,
-                    error.message);
+                    "cannot tell whether the archive has later writes than %s: %s. Correct that "
+                    "or, for a plan that does not check the archive, pass --repository=''%s",
+                    best->dir, error.message,
+                    replays && err == REMAINDER_FAILED
+                        ? ". A forced member waits for the archive, unless it is started without "
+                          "--backup-repository"
+                        : "");
 }
 
 /* ---- the plan ---- */
@@ -172,6 +177,13 @@ static void print_outcome(struct output *o, const struct data_dir_info *best,
     print_last_write(o, replays ? archive->last_ms : best->last_ms);
     if (!replays)
         print_last_keys(o, best);
+}
+
+static void print_unchecked(struct output *o, const struct forecast *archive)
+{
+    output_line(o, "Not checked: %s, and whether any other member is running.\n",
+                archive ? "any other repository, the member's own access to this one"
+                        : "the archive");
 }
 
 static void print_steps(struct output *o, const struct data_dir_info *best, bool needs_key)
@@ -240,9 +252,10 @@ static bool plan_choose(struct output *o, const struct data_dir_info *all, size_
     bool has_archive = ctl_flag_text(&ctl->args, &source_repository_flag)[0] != '\0';
     output_text(o, "newest", best->dir);
     output_bool(o, "has_quorum", has_quorum);
-    output_bool(o, "is_archive_checked", has_archive);
     if (has_archive && !forecast_make(ctl, best, !has_quorum, &forecast, ret_error))
         return false;
+    output_bool(o, "is_archive_checked", has_archive);
+    print_unchecked(o, has_archive ? &forecast : NULL);
     if (has_quorum)
         return quorum_report(o, has_archive ? &forecast : NULL, ret_error);
     print_outcome(o, best, has_archive ? &forecast : NULL);
