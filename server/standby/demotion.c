@@ -63,6 +63,14 @@ static uint64_t cluster_term(const struct node *node)
     return has_own_log(node) ? node_log_term(node, status.last_index) : status.raft.term;
 }
 
+/* Whether the member crashed in step 3, when only its minimum recovery point had been saved. */
+static bool was_interrupted(const struct node *node)
+{
+    const struct lineage_pos required = node_lineage_required(node);
+    return has_own_log(node) && required.pos.index == 0 &&
+           required.id.epoch != epoch_of(node_status(node).raft.term);
+}
+
 static bool should_check(struct demotion *d, uint64_t now_ms)
 {
     if (node_status(d->config->node).raft.leader != 0)
@@ -103,6 +111,8 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
     /* Otherwise any history would count as later for a member that has applied nothing. */
     if (d->own.history == 0)
         d->own.history = node_history(d->config->node).id;
+    d->resumed = *node_lineage(d->config->node);
+    d->resumed.history = was_interrupted(d->config->node) ? node_history(d->config->node).id : 0;
     /* Without a term, it cannot tell which cluster added it: the superseded one, a clone, or the
      * current one, whose heartbeat may not list it yet. */
     return now_ms >= d->job.not_before_ms && should_check(d, now_ms) && d->term != 0 &&
@@ -146,6 +156,8 @@ static bool check_run(struct repository_job *job)
         return false;
     d->successor = (struct lineage_pos){ timeline_lineage(&head.current),
                                          { .term = epoch_first_term(head.current.epoch) } };
+    if (d->resumed.history != 0 && lineage_compare(&d->successor.id, &d->own) == LINEAGE_SAME)
+        d->own = d->resumed;
     if (lineage_compare(&d->successor.id, &d->own) != LINEAGE_LATER)
         return true;
     enum fetch_err own = own_cluster_find(d, r, head.current, error);

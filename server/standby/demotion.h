@@ -30,9 +30,10 @@ struct demotion {
     uint64_t opened_ms;
     uint64_t scanned_ms;
     uint64_t cluster_id;
-    struct lineage own; /* of node_lineage_required, or only the history */
-    uint64_t term;      /* in the epoch of this member's cluster; 0: it has seen none */
-    bool has_own_log;   /* otherwise `term` is all that it knows of that epoch */
+    struct lineage own;     /* of node_lineage_required, or only the history */
+    struct lineage resumed; /* what `own` was before an interrupted demotion; history 0: none */
+    uint64_t term;          /* in the epoch of this member's cluster; 0: it has seen none */
+    bool has_own_log;       /* otherwise `term` is all that it knows of that epoch */
     struct final_upload upload;
     /* Results of the job. */
     bool is_superseded;           /* false after a failure */

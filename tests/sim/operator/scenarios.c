@@ -1,6 +1,7 @@
 /* Scripted mistakes of an operator. The oracle does the checking, as it does for the random one. */
 #include <stdio.h>
 
+#include "server/node/min_point.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 #include "tests/sim/scenario.h"
@@ -418,6 +419,27 @@ static void test_demoted_alone(struct scenario_run *s)
     world_close(w);
 }
 
+static bool has_saved_min_point(struct scenario_run *s)
+{
+    const struct node *node = sim_host_node(scenario_host(s, FIRST));
+    return node && node_min_point(node).term > 0 && node_min_point_is_durable(node);
+}
+
+static void test_demotion_interrupted(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    struct world_host *h = &w->hosts[FIRST];
+    world_stop(h, false);
+    promote(w);
+    world_start(h, (struct world_flags){ .follows = true });
+    world_advance(w, 1);
+    scenario_step_until(s, 10, has_saved_min_point, "the demotion did not begin");
+    world_start(h, h->flags);
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, world_is_standby(h), "the demotion was not resumed");
+    end(w, SECOND);
+}
+
 const struct scenario scenarios_of_operators[] = {
     { "restore-beside-primary", "a test restore does not supersede a live cluster",
       test_restore_beside, .nodes = 3, .backup = ARCHIVE_ONLY },
@@ -467,5 +489,7 @@ const struct scenario scenarios_of_operators[] = {
       test_record_late, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "demoted-alone", "`standby lost` omits what a demoted member has from an earlier epoch",
       test_demoted_alone, .nodes = 5, .backup = ARCHIVE_ONLY },
+    { "demotion-interrupted", "a member that crashes just before it becomes a standby tries again",
+      test_demotion_interrupted, .nodes = 3, .backup = ARCHIVE_ONLY },
     { 0 },
 };
