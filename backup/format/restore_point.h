@@ -13,7 +13,8 @@
 #include "backup/format/fetch.h"
 #include "base/error.h"
 
-enum { RESTORE_POINT_NAME_BYTES = 64, RESTORE_POINTS_MAX = 1024 };
+enum { RESTORE_POINT_NAME_BYTES = 64 };
+enum { RESTORE_POINTS_MAX = 1 << 16 }; /* one every hour for seven years */
 
 struct restore_point {
     char name[RESTORE_POINT_NAME_BYTES];

@@ -10,10 +10,13 @@
 #include "proto/entry.h"
 #include "state/members/epoch.h"
 
+enum { EARLIER_RECORDS = 16 }; /* an epoch may have several timelines */
+
 /* ---- reading ---- */
 
 /* Names are collected first, because a visitor may not use the repository's handle. */
 struct names {
+    uint32_t omitted;                   /* timelines 1 to this one */
     uint32_t numbers[TIMELINE_SET_MAX]; /* of the chain's records, descending */
     size_t number_count;
     struct timeline_id dirs[TIMELINE_SET_MAX];
@@ -23,14 +26,21 @@ struct names {
 static bool on_record_name(void *owner, const struct repository_entry *entry)
 {
     struct names *names = owner;
-    names->number_count += path_parse_record(entry->name, &names->numbers[names->number_count]);
+    uint32_t number;
+    if (!path_parse_record(entry->name, &number))
+        return true;
+    if (number <= names->omitted)
+        return false;
+    names->numbers[names->number_count++] = number;
     return names->number_count < TIMELINE_SET_MAX;
 }
 
 static bool on_dir_name(void *owner, const struct repository_entry *entry)
 {
     struct names *names = owner;
-    names->dir_count += path_parse_timeline(entry->name, &names->dirs[names->dir_count]);
+    struct timeline_id *id = &names->dirs[names->dir_count];
+    names->dir_count += path_parse_timeline(entry->name, id) &&
+                        (timeline_number(id) == 0 || timeline_number(id) > names->omitted);
     return names->dir_count < TIMELINE_SET_MAX;
 }
 
@@ -81,7 +91,8 @@ static bool records_read(struct timeline_set *set, struct repository *r, uint64_
     if (!set->items)
         return error_set(error, "out of memory");
     for (size_t i = names->number_count; i-- > 0 && err != FETCH_FAILED;) {
-        if (names->numbers[i] > (i + 1 < names->number_count ? names->numbers[i + 1] : 0) + 1)
+        if (names->numbers[i] >
+            (i + 1 < names->number_count ? names->numbers[i + 1] : names->omitted) + 1)
             set->missing_number = names->numbers[i] - 1;
         err = fetch_record(r, cluster_id, names->numbers[i], &record, &set->damaged);
         if (err == FETCH_OK)
@@ -100,10 +111,17 @@ static bool records_read(struct timeline_set *set, struct repository *r, uint64_
 bool timeline_set_read(struct timeline_set *set, struct repository *r, uint64_t cluster_id,
                        struct error *error)
 {
+    return timeline_set_read_since(set, r, cluster_id, 0, error);
+}
+
+bool timeline_set_read_since(struct timeline_set *set, struct repository *r, uint64_t cluster_id,
+                             uint32_t number, struct error *error)
+{
     struct names *names = calloc(1, sizeof *names);
     *set = (struct timeline_set){ .count = 0 };
     if (!names)
         return error_set(error, "out of memory");
+    names->omitted = number > EARLIER_RECORDS ? number - EARLIER_RECORDS : 0;
     struct timeline_head head = { .number_max = 0 };
     bool ok = timelines_head(r, cluster_id, &head, error) &&
               names_list(names, r, cluster_id, error) &&

@@ -26,6 +26,10 @@ struct timeline_set {
 
 bool timeline_set_read(struct timeline_set *set, struct repository *r, uint64_t cluster_id,
                        struct error *error) MUST_USE;
+/* Omits the numbered timelines that are much older than `number`, so that the cost does not grow
+ * with the cluster's age (A1). The result is good for questions about that timeline's epoch. */
+bool timeline_set_read_since(struct timeline_set *set, struct repository *r, uint64_t cluster_id,
+                             uint32_t number, struct error *error) MUST_USE;
 void timeline_set_done(struct timeline_set *set);
 
 /* Returns NULL if the set does not have it. */

@@ -5,6 +5,8 @@
 #include "backup/format/keys.h"
 #include "backup/format/timelines.h"
 
+enum { ENDS_READ = 8 };
+
 static bool timeline_find_signed(struct repository *r, const struct timeline_id *timeline,
                                  bool *ret_found, struct error *error)
 {
@@ -19,13 +21,22 @@ static bool timeline_find_signed(struct repository *r, const struct timeline_id 
     return true;
 }
 
+/* Members never follow a signed timeline with an unsigned one, so the newest would do. Anyone can
+ * plant newer ones, though, so the oldest are read too, and a logarithmic sample of the rest. */
+static bool is_sampled(const struct timeline_dirs *dirs, size_t i)
+{
+    uint32_t number = timeline_number(&dirs->items[i]);
+    return number <= ENDS_READ || (number & (number - 1)) == 0 || i + ENDS_READ >= dirs->count ||
+           dirs->items[i + ENDS_READ].cluster_id != dirs->items[i].cluster_id;
+}
+
 bool trust_find_signed(struct repository *r, bool *ret_found, struct error *error)
 {
     struct timeline_dirs dirs;
     bool ok = timelines_dirs_list(r, &dirs, error);
     *ret_found = false;
     for (size_t i = dirs.count; ok && i-- > 0 && !*ret_found;)
-        ok = timeline_find_signed(r, &dirs.items[i], ret_found, error);
+        ok = !is_sampled(&dirs, i) || timeline_find_signed(r, &dirs.items[i], ret_found, error);
     free(dirs.items);
     return ok;
 }

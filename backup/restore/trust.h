@@ -16,7 +16,8 @@
 /* Call before anything that was read from the repository is used or shown. */
 bool trust_check(struct repository *r, struct error *error) MUST_USE;
 
-/* Finds out whether any timeline in the repository is signed, by any key. */
+/* Finds out whether any timeline in the repository is signed, by any key. Of a cluster with more
+ * than 16 timelines, it reads only a sample (A1). */
 bool trust_find_signed(struct repository *r, bool *ret_found, struct error *error) MUST_USE;
 
 #endif

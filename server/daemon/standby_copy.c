@@ -44,7 +44,7 @@ static bool old_data_is_archived(const struct standby_copy *c)
               repository_open(&r, c->flags->standby_of, &ignored) == REPOSITORY_OK;
     if (is && c->flags->backup_keys[0] != '\0')
         repository_keys_set(r, &keys);
-    is = is && timeline_set_read(&set, r, c->cluster_id, &ignored) &&
+    is = is && timeline_set_read_since(&set, r, c->cluster_id, c->own.id.timeline, &ignored) &&
          timeline_set_holds(&set, r, c->own.id.history, c->last);
     timeline_set_done(&set);
     repository_close(r);

@@ -43,7 +43,10 @@ static bool timeline_choose(struct final_upload *u, struct repository *r, struct
 {
     struct timeline_set set;
     const struct timeline_record *chosen = NULL;
-    bool ok = timeline_set_read(&set, r, u->timeline.id.cluster_id, error);
+    struct timeline_id slot;
+    uint32_t number =
+        timeline_id_parse(u->timeline.parent.text, &slot) ? timeline_number(&slot) : 0;
+    bool ok = timeline_set_read_since(&set, r, u->timeline.id.cluster_id, number, error);
     for (size_t i = 0; ok && i < set.count; i++) {
         if (!timeline_has_same_epoch(&set.items[i], &u->timeline))
             continue;

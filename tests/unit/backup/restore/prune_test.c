@@ -523,3 +523,13 @@ Test(prune, is_due_after_the_first_window_and_then_after_each_run)
     }
     expect("pruned", "2 3 ");
 }
+
+Test(prune, works_after_three_years_of_daily_restore_points)
+{
+    for (int day = 0; day < 3 * 365; day++) {
+        char name[RESTORE_POINT_NAME_BYTES];
+        snprintf(name, sizeof name, "day-%d", day);
+        restore_point_add(name, 2);
+    }
+    prune(DAY_MS, 6 * DAY_MS, true);
+}
