@@ -254,6 +254,7 @@ static bool newest_base_copy(void *owner, const char *dir, const struct cipher_k
                                       .keys = keys };
     if (s->cluster_id != 0)
         snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
+    fake_repository_meter(options.repository, "a new standby");
     bool ok = catalog_open(&catalog, options.repository, cluster, "", &error);
     if (ok) {
         const struct lineage_pos newest = initial_copy_newest_base(&catalog);

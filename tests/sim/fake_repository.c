@@ -14,6 +14,7 @@
 #include "base/assert.h"
 #include "base/number.h"
 #include "server/archiver/internal.h"
+#include "tests/sim/aged_listing.h"
 #include "tests/sim/host.h"
 #include "tests/support/object_name.h"
 
@@ -26,6 +27,7 @@ enum {
     REPAIR_MS = 15000,    /* time for the archiver to replace the lost objects */
     MERGE_US = 5000000,   /* between attempts to bundle segments */
     MERGED_SEGMENTS = 4,
+    PAGE_LATENCY_FACTOR = 5,
     SLOW_US = 12000000, /* for a put, with FAKE_REPOSITORY_SLOW */
 };
 
@@ -46,6 +48,8 @@ struct trap {
 };
 
 struct fake_repository {
+    struct fake_repository_traits traits;
+    uint64_t job_count;
     struct trap trap;
     struct fake_repository *second; /* NULL: not used yet */
     bool is_second;
@@ -74,7 +78,10 @@ struct handle {
     struct repository repository;
     struct fake_repository *fake_repository;
     const struct sim_host *host; /* the user of this handle; NULL: a tool */
-    bool may_remove;             /* false for members */
+    bool may_remove;
+    const char *reader; /* NULL: A1 does not apply */
+    uint64_t job;       /* job_count at its last request */
+    uint64_t requests;  /* in that job */
 };
 
 struct handle_put {
@@ -86,6 +93,59 @@ struct handle_put {
 static struct fake_repository *fake_repository_of(struct repository *r)
 {
     return ((struct handle *)r)->fake_repository;
+}
+
+/* ---- costs ---- */
+
+static void request_charge(struct repository *r, const char *name, uint64_t latency_factor)
+{
+    struct handle *h = (struct handle *)r;
+    struct fake_repository *v = h->fake_repository;
+    if (h->host && sim_host_is_up(h->host))
+        v->delay_us += latency_factor * v->traits.request_us;
+    h->requests = h->job == v->job_count ? h->requests + 1 : 1;
+    h->job = v->job_count;
+    if (h->reader && v->traits.requests_max > 0 && h->requests > v->traits.requests_max)
+        sim_fail(v->sim, "A1: %s makes %llu requests in one job, the last for %s", h->reader,
+                 (unsigned long long)h->requests, name);
+}
+
+static void pages_charge(struct repository *r, const char *prefix, uint64_t names)
+{
+    for (uint64_t page = 0; page <= names / AGED_LISTING_PAGE_NAMES; page++)
+        request_charge(r, prefix, PAGE_LATENCY_FACTOR);
+}
+
+void fake_repository_meter(struct repository *r, const char *reader)
+{
+    ((struct handle *)r)->reader = reader;
+}
+
+void fake_repository_traits_set(struct fake_repository *v, struct fake_repository_traits traits)
+{
+    v->traits = traits;
+}
+
+void fake_repository_traits_draw(struct fake_repository *v)
+{
+    static const uint64_t ages_days[] = { 0, 1, 2 * 365, 5 * 365 };
+    static const uint32_t latencies_us[] = { 0, 1000, 5000 };
+    if (!v)
+        return;
+    struct prng rng = sim_rng(v->sim, SIM_RNG_FAKE_REPOSITORY, 2, 0);
+    struct fake_repository_traits *t = &v->traits;
+    uint64_t days = ages_days[prng_below(&rng, sizeof ages_days / sizeof ages_days[0])];
+    t->age_s = days * 24 * 3600;
+    t->request_us = latencies_us[prng_below(&rng, sizeof latencies_us / sizeof latencies_us[0])];
+    t->bundle_fanout = prng_below(&rng, 4) > 0 ? MERGED_SEGMENTS : MERGE_FANOUT;
+    t->members_may_remove = prng_below(&rng, 2) == 0;
+    sim_trace_line(v->sim, "repository: %u days old, %u us per request, fanout %zu, removal %d",
+                   (unsigned)days, t->request_us, t->bundle_fanout, t->members_may_remove);
+}
+
+size_t fake_repository_bundle_fanout(const struct fake_repository *v)
+{
+    return v ? v->traits.bundle_fanout : 0;
 }
 
 /* ---- faults ---- */
@@ -160,6 +220,16 @@ static struct object *object_find(const struct fake_repository *v, const char *n
     return i < v->count && strcmp(v->objects[i].name, name) == 0 ? &v->objects[i] : NULL;
 }
 
+static bool object_has_prefix(const struct fake_repository *v, size_t i, const char *prefix)
+{
+    return i < v->count && strncmp(v->objects[i].name, prefix, strlen(prefix)) == 0;
+}
+
+bool fake_repository_has_prefix(const struct fake_repository *v, const char *prefix)
+{
+    return object_has_prefix(v, object_seek(v, prefix), prefix);
+}
+
 static void objects_grow(struct object **objects, size_t count, size_t *capacity)
 {
     if (count < *capacity)
@@ -198,6 +268,7 @@ static enum repository_err kind_put_begin(struct repository *r, const char *name
                                           struct repository_put **ret_put)
 {
     ASSERT(name != NULL && mode == REPOSITORY_IF_ABSENT);
+    request_charge(r, name, 1);
     if (call_fails(r, FAIL_ONE_IN))
         return unavailable(r);
     struct handle_put *p = calloc(1, sizeof *p);
@@ -283,6 +354,7 @@ static enum repository_err kind_get(struct repository *r, const char *name, uint
 {
     struct fake_repository *v = fake_repository_of(r);
     const struct object *object = object_find(v, name);
+    request_charge(r, name, 1);
     if (call_fails(r, FAIL_ONE_IN))
         return unavailable(r);
     if (!object)
@@ -298,23 +370,54 @@ static enum repository_err kind_list(struct repository *r, const char *prefix, c
                                      repository_visit_fn *visit, void *owner)
 {
     struct fake_repository *v = fake_repository_of(r);
-    const struct sim_host *host = ((const struct handle *)r)->host;
-    if (call_fails(r, FAIL_ONE_IN) || (host && host->cannot_list_log && strstr(prefix, "/log/")))
+    const struct handle *h = (const struct handle *)r;
+    if (call_fails(r, FAIL_ONE_IN) ||
+        (h->host && h->host->cannot_list_log && strstr(prefix, "/log/")))
         return unavailable(r);
-    for (size_t i = object_seek(v, prefix); i < v->count; i++) {
-        const struct object *object = &v->objects[i];
-        if (strncmp(object->name, prefix, strlen(prefix)) != 0)
+    (void)after; /* repository_list skips those names */
+    struct aged_listing l = { v->sim,    h->reader ? v->traits.age_s : 0,
+                              h->reader, prefix,
+                              visit,     .owner = owner };
+    size_t i = object_seek(v, prefix);
+    while (object_has_prefix(v, i, prefix) &&
+           aged_listing_next(&l, &(struct repository_entry){ .name = v->objects[i].name,
+                                                             .bytes = v->objects[i].size }))
+        i++;
+    if (!object_has_prefix(v, i, prefix))
+        aged_listing_next(&l, NULL);
+    pages_charge(r, prefix, l.count);
+    return REPOSITORY_OK;
+}
+
+/* Like a listing with a delimiter, whose cost does not depend on what the directories contain. */
+static enum repository_err kind_list_dirs(struct repository *r, const char *prefix,
+                                          const char *after, repository_visit_fn *visit,
+                                          void *owner)
+{
+    struct fake_repository *v = fake_repository_of(r);
+    uint64_t count = 0;
+    if (call_fails(r, FAIL_ONE_IN))
+        return unavailable(r);
+    for (size_t i = object_seek(v, prefix); object_has_prefix(v, i, prefix); count++) {
+        char dir[REPOSITORY_NAME_BYTES_MAX];
+        memcpy(dir, v->objects[i++].name, sizeof dir);
+        char *slash = strchr(dir + strlen(prefix), '/');
+        if (!slash)
+            continue;
+        slash[1] = '\0';
+        if (strcmp(dir, after) > 0 && !visit(owner, &(struct repository_entry){ .name = dir }))
             break;
-        const struct repository_entry entry = { object->name, object->size };
-        if (strcmp(object->name, after) > 0 && !visit(owner, &entry))
-            break;
+        *slash = '/' + 1; /* sorts after the whole directory */
+        i = object_seek(v, dir);
     }
+    pages_charge(r, prefix, count);
     return REPOSITORY_OK;
 }
 
 static enum repository_err kind_remove(struct repository *r, const char *name)
 {
     struct fake_repository *v = fake_repository_of(r);
+    request_charge(r, name, 1);
     if (!((const struct handle *)r)->may_remove)
         return repository_fail(r, REPOSITORY_E_DENIED, "%s: members may not remove files", name);
     if (call_fails(r, FAIL_ONE_IN))
@@ -337,6 +440,7 @@ static const struct repository_kind fake_repository_kind = {
     .put_free = kind_put_free,
     .get = kind_get,
     .list = kind_list,
+    .list_dirs = kind_list_dirs,
     .remove = kind_remove,
 };
 
@@ -346,6 +450,8 @@ static struct repository *handle_new(struct fake_repository *v, const struct sim
     ASSERT(h != NULL);
     h->fake_repository = v;
     h->host = host;
+    h->reader = host ? host->name : NULL;
+    h->may_remove = host && v->traits.members_may_remove;
     h->repository.kind = &fake_repository_kind;
     return &h->repository;
 }
@@ -515,6 +621,7 @@ uint64_t fake_repository_delay_take(struct fake_repository *v)
         return 0;
     uint64_t us = v->delay_us;
     v->delay_us = 0;
+    v->job_count++;
     return us;
 }
 

@@ -3,6 +3,7 @@
  *
  * While faults are enabled, it is sometimes unreachable, rejects a call, or loses the response to a
  * call that it has executed. A put is atomic, as the repository interface guarantees.
+ * Listings are paged, and must go through the names that they were asked to skip.
  *
  * Owner:  the caller.
  * Thread: the simulator's. */
@@ -25,6 +26,24 @@ struct fake_repository;
 /* Returns NULL if this seed has no archive. */
 struct fake_repository *fake_repository_new(struct sim *sim);
 void fake_repository_free(struct fake_repository *fake_repository);
+
+/* All are initially zero. */
+struct fake_repository_traits {
+    uint64_t age_s;       /* of its oldest objects (aged_listing.h) */
+    uint32_t request_us;  /* the latency for hosts; a page of a listing takes five times as long */
+    size_t bundle_fanout; /* as in daemon_options */
+    bool members_may_remove;
+    uint64_t requests_max; /* more in one job or restore fail the run; 0: not checked */
+};
+
+void fake_repository_traits_set(struct fake_repository *fake_repository,
+                                struct fake_repository_traits traits);
+/* Lets the seed choose them. Here and in the next function, the repository may be NULL. */
+void fake_repository_traits_draw(struct fake_repository *fake_repository);
+size_t fake_repository_bundle_fanout(const struct fake_repository *fake_repository);
+
+/* Holds a tool's handle to A1, like those of all hosts. `reader` (borrowed) is for messages. */
+void fake_repository_meter(struct repository *repository, const char *reader);
 
 /* For daemon_options: opens the repository on behalf of the current process. */
 enum repository_err fake_repository_open(struct repository **ret_repository, const char *url,
@@ -76,6 +95,7 @@ uint64_t fake_repository_delay_take(struct fake_repository *fake_repository);
  * none. Here and in traps, names are matched and ordered without their sort keys. */
 struct object_path fake_repository_name(const struct fake_repository *fake_repository,
                                         const char *part, size_t skipped);
+bool fake_repository_has_prefix(const struct fake_repository *fake_repository, const char *prefix);
 size_t fake_repository_objects(const struct fake_repository *fake_repository);
 /* Remove an existing object, or flip one of its bits. The offset wraps around. */
 void fake_repository_remove(struct fake_repository *fake_repository, const char *name);

@@ -72,6 +72,8 @@ static struct fake_repository_restored restore(struct sim *sim, const char *time
     struct plan plan = { .base = NULL };
     struct replay *replay;
     struct redo_result result;
+    if (recovery_target.kind == RECOVERY_TARGET_LATEST)
+        fake_repository_meter(repository, "a restore");
     ASSERT(mkdir("restored", 0700) == 0);
     if (catalog_open(&catalog, repository, "", timeline, &error) &&
         recovery_target_load(&recovery_target, &catalog) &&
@@ -157,6 +159,8 @@ static void damage_any(struct sim *sim)
     struct object_path name =
         fake_repository_name(v, "", (size_t)prng_below(&rng, fake_repository_objects(v)));
     bool is_removed = prng_below(&rng, 2) == 0;
+    /* A search for an intact copy would find the old objects, which cannot be read. */
+    fake_repository_traits_set(v, (struct fake_repository_traits){ .age_s = 0 });
     if (is_removed)
         fake_repository_remove(v, name.text);
     else

@@ -17,6 +17,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/directory.h"
 #include "tests/sim/exempt.h"
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/fake_witness.h"
 
 enum {
@@ -554,6 +555,7 @@ bool sim_host_start(struct sim_host *h)
         .encryption = sim_host_encryption(h),
         .sizes = h->sim->options.uses_defaults ? sizes_default(&h->sim->options) : sizes_small(h),
         .disk_space = h->disk_space_bytes != 0 ? disk_space : NULL,
+        .bundle_fanout = fake_repository_bundle_fanout(h->sim->fake_repository),
         .open_repository = fake_witness_open_any,
         .send_request = join_request,
         .on_fatal = on_fatal,

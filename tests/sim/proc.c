@@ -92,12 +92,10 @@ static uint64_t proc_page_faults(struct io *io)
     return p->page_faults;
 }
 
-/* Time zero is a day in 2026. */
 static uint64_t proc_wall_ms(struct io *io)
 {
     struct sim_proc *p = proc_of(io);
-    uint64_t start_ms = 1780000000000;
-    return (uint64_t)((int64_t)(start_ms + local_us(p, sim_proc_now_us(p)) / 1000) +
+    return (uint64_t)((int64_t)(SIM_WALL_START_MS + local_us(p, sim_proc_now_us(p)) / 1000) +
                       p->host->clock_offset_ms);
 }
 

@@ -596,6 +596,7 @@ static void open_sim(struct run *r)
         .is_logged = o->is_logged,
         .scratch = ".",
     });
+    fake_repository_traits_draw(r->sim->fake_repository);
     /* A new cluster of the next release has to raise its feature level first. */
     sim_release_set(r->sim, prng_below(&rng, 2) == 0);
     r->sim->lease_clients = lease_clients_new(r->sim);

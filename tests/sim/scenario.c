@@ -27,6 +27,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_spares,      scenarios_of_stale_disks, scenarios_of_standbys,
     scenarios_of_storage,     scenarios_of_switchovers, scenarios_of_upgrades,
     scenarios_of_users,       scenarios_of_watches,     scenarios_of_writes,
+    scenarios_of_years,
 };
 
 static const char DRILLS[] = "drills";
@@ -110,7 +111,8 @@ static bool run_seeds(const struct scenario *c, const struct run_args *r)
     size_t running = 0;
     unsigned bad = 0;
     double began_s = children_cpu_s();
-    for (uint64_t seed = r->seed_first; seed <= r->seed_last; seed++) {
+    uint64_t seed_last = c->is_long ? r->seed_first : r->seed_last;
+    for (uint64_t seed = r->seed_first; seed <= seed_last; seed++) {
         if (running == jobs) {
             bad += child_end(c, children, jobs);
             running--;
@@ -127,7 +129,7 @@ static bool run_seeds(const struct scenario *c, const struct run_args *r)
         printf("%s: good, %.1f s\n", c->name, children_cpu_s() - began_s);
     else
         printf("%s: FAILED with %u of %lu seeds\n", c->name, bad,
-               (unsigned long)(r->seed_last - r->seed_first + 1));
+               (unsigned long)(seed_last - r->seed_first + 1));
     return bad == 0;
 }
 

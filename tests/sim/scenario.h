@@ -25,6 +25,7 @@ struct scenario {
     uint32_t spares; /* those of the nodes that are not initial members */
     enum scenario_backup backup;
     bool has_witness;
+    bool is_long; /* it runs only with the first seed of a range */
 };
 
 extern const struct scenario scenarios_of_alarms[];
@@ -66,6 +67,7 @@ extern const struct scenario scenarios_of_upgrades[];
 extern const struct scenario scenarios_of_users[];
 extern const struct scenario scenarios_of_watches[];
 extern const struct scenario scenarios_of_writes[];
+extern const struct scenario scenarios_of_years[];
 
 /* Submits a membership change directly to a node, and waits for the outcome. */
 enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what);

@@ -22,6 +22,8 @@ enum {
     SIM_START_US = 1000000,
 };
 
+#define SIM_WALL_START_MS UINT64_C(1780000000000) /* time zero is a day in 2026 */
+
 /* Independent random streams, so that draws for one purpose do not affect another. */
 enum sim_rng {
     SIM_RNG_DISK,            /* per host: latencies */

@@ -24,6 +24,7 @@ struct source {
     struct loop *loop;
     struct repository *repository;
     struct catalog catalog;
+    bool is_metered;
     /* For a restore. */
     struct world_host *member;   /* NULL: it makes no data directory */
     struct membership *archived; /* if not NULL, the restore is automatic, and sets it */
@@ -39,6 +40,8 @@ static bool source_open(struct source *s)
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->world->oracle.cluster_id);
     s->loop = fake_repository_loop_open();
     s->repository = fake_repository_operator_open(s->world->sim->fake_repository);
+    if (s->is_metered)
+        fake_repository_meter(s->repository, "a restore");
     return catalog_open(&s->catalog, s->repository, cluster, "", &s->error);
 }
 
@@ -160,6 +163,7 @@ static bool restore_store_make(void *owner, const char *dir, const struct cipher
     struct plan plan = { .base = NULL };
     struct replay *replay = NULL;
     struct redo_result result;
+    s->is_metered = target.kind == RECOVERY_TARGET_LATEST;
     bool ok = source_open(s) && recovery_target_timeline_find(&target, &s->catalog) &&
               plan_make(&s->catalog, &target, &plan, &s->error) &&
               (s->archived ? plan_check_repeatable(&s->catalog, &plan, &s->error)

@@ -43,7 +43,7 @@ enum {
     ORACLE_SILENCE_US = 2000000,        /* a cluster with shorter pauses cannot look lost */
     ORACLE_ARCHIVED_US = 5000000,       /* the recovery point of a healthy cluster */
     ORACLE_WRITES_MAX = 1 << 15,
-    ORACLE_CLUSTERS_MAX = 64,
+    ORACLE_CLUSTERS_MAX = 256,
     ORACLE_PERMITS_MAX = 512,
 };
 

@@ -1,5 +1,6 @@
 #include "tests/sim/operator/random.h"
 
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 
 enum {
@@ -412,6 +413,7 @@ struct run_result random_operator_run(const struct run_options *options)
     sim_trace_line(s.sim, "sites of %u, %u and %u hosts; lease %d, streaming %d, twin %d",
                    shape.sizes[0], shape.sizes[1], shape.sizes[2], shape.has_lease, shape.streams,
                    shape.has_twin);
+    fake_repository_traits_draw(s.sim->fake_repository);
     struct world *w = world_open(&s, &shape);
     uint32_t count = random_operator_actions(options);
     for (uint32_t number = 0; number < count && !s.sim->has_failed; number++) {
