@@ -76,12 +76,30 @@ static bool hmac_make(const struct age_payload_key *key, struct slice text,
                 NULL) != NULL;
 }
 
+/* Given only the private key, OpenSSL would derive the public one again. */
+static EVP_PKEY *key_pair_import(const struct age_identity *identity)
+{
+    struct age_identity *pair = (struct age_identity *)(uintptr_t)identity; /* only read */
+    OSSL_PARAM params[] = {
+        OSSL_PARAM_construct_octet_string(OSSL_PKEY_PARAM_PRIV_KEY, pair->key, AGE_KEY_BYTES),
+        OSSL_PARAM_construct_octet_string(OSSL_PKEY_PARAM_PUB_KEY, pair->recipient.key,
+                                          AGE_KEY_BYTES),
+        OSSL_PARAM_construct_end(),
+    };
+    EVP_PKEY *key = NULL;
+    EVP_PKEY_CTX *context = EVP_PKEY_CTX_new_from_name(NULL, "X25519", NULL);
+    bool ok = context != NULL && EVP_PKEY_fromdata_init(context) == 1 &&
+              EVP_PKEY_fromdata(context, &key, EVP_PKEY_KEYPAIR, params) == 1;
+    EVP_PKEY_CTX_free(context);
+    return ok ? key : NULL;
+}
+
 /* Also fails if the other key is a low-order point, which yields an all-zero secret. */
-static bool x25519(const uint8_t own[AGE_KEY_BYTES], const uint8_t other[AGE_KEY_BYTES],
+static bool x25519(const struct age_identity *own, const uint8_t other[AGE_KEY_BYTES],
                    uint8_t ret_secret[AGE_KEY_BYTES])
 {
     size_t size = AGE_KEY_BYTES;
-    EVP_PKEY *private_key = EVP_PKEY_new_raw_private_key(EVP_PKEY_X25519, NULL, own, size);
+    EVP_PKEY *private_key = key_pair_import(own);
     EVP_PKEY *public_key = EVP_PKEY_new_raw_public_key(EVP_PKEY_X25519, NULL, other, size);
     EVP_PKEY_CTX *context = private_key == NULL ? NULL : EVP_PKEY_CTX_new(private_key, NULL);
     bool ok = context != NULL && public_key != NULL && EVP_PKEY_derive_init(context) == 1 &&
@@ -173,15 +191,13 @@ static bool recipient_print(FILE *out, const struct age_recipient *recipient,
                             const uint8_t file_key[FILE_KEY_BYTES])
 {
     struct age_identity sender;
-    struct age_recipient share;
     uint8_t secret[AGE_KEY_BYTES], key[32], wrapped[WRAPPED_BYTES];
     char text[KEY_TEXT_BYTES];
-    if (!age_identity_make(&sender) || !age_identity_recipient(&sender, &share) ||
-        !x25519(sender.key, recipient->key, secret) ||
-        !wrap_key_make(secret, share.key, recipient, key) ||
+    if (!age_identity_make(&sender) || !x25519(&sender, recipient->key, secret) ||
+        !wrap_key_make(secret, sender.recipient.key, recipient, key) ||
         !cipher(key, true, slice_of(file_key, FILE_KEY_BYTES), wrapped, wrapped + FILE_KEY_BYTES))
         return false;
-    base64_encode(slice_of(share.key, sizeof share.key), text);
+    base64_encode(slice_of(sender.recipient.key, sizeof sender.recipient.key), text);
     fprintf(out, STANZA_BEGINS X25519_TYPE " %s\n", text);
     body_print(out, slice_of(wrapped, sizeof wrapped));
     return true;
@@ -359,15 +375,13 @@ static enum age_err unwrap(const struct reader *r, const struct stanza *stanza,
     uint8_t share[LINE_BYTES], secret[AGE_KEY_BYTES], key[32], wrapped[WRAPPED_BYTES];
     struct buffer content = buffer_fixed(wrapped, sizeof wrapped);
     size_t share_bytes;
-    struct age_recipient recipient;
     if (stanza->has_more || !base64_decode(stanza->argument, share, &share_bytes) ||
         share_bytes != AGE_KEY_BYTES || !body_read(&body, &content) ||
         content.size != WRAPPED_BYTES)
         return AGE_E_SYNTAX;
-    if (!x25519(identity->key, share, secret))
+    if (!x25519(identity, share, secret))
         return AGE_E_SYNTAX;
-    if (!age_identity_recipient(identity, &recipient) ||
-        !wrap_key_make(secret, share, &recipient, key))
+    if (!wrap_key_make(secret, share, &identity->recipient, key))
         return AGE_E_FAILED;
     return cipher(key, false, slice_of(wrapped, FILE_KEY_BYTES), ret_file_key,
                   wrapped + FILE_KEY_BYTES)

@@ -19,7 +19,8 @@ bool age_recipient_parse(const char *text, struct age_recipient *ret_recipient)
 
 bool age_identity_parse(const char *text, struct age_identity *ret_identity)
 {
-    return bech32_parse(IDENTITY_PREFIX, text, ret_identity->key);
+    return bech32_parse(IDENTITY_PREFIX, text, ret_identity->key) &&
+           age_identity_recipient(ret_identity, &ret_identity->recipient);
 }
 
 void age_recipient_format(const struct age_recipient *recipient,
@@ -38,7 +39,8 @@ void age_identity_format(const struct age_identity *identity,
 
 bool age_identity_make(struct age_identity *ret_identity)
 {
-    return RAND_priv_bytes(ret_identity->key, sizeof ret_identity->key) == 1;
+    return RAND_priv_bytes(ret_identity->key, sizeof ret_identity->key) == 1 &&
+           age_identity_recipient(ret_identity, &ret_identity->recipient);
 }
 
 bool age_identity_recipient(const struct age_identity *identity,

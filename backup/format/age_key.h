@@ -23,12 +23,13 @@ struct age_recipient {
 
 struct age_identity {
     uint8_t key[AGE_KEY_BYTES];
+    struct age_recipient recipient; /* cached, since deriving it costs as much as a key exchange */
 };
 
 /* Generates an identity. Returns false if the random number generator fails. */
 bool age_identity_make(struct age_identity *ret_identity) MUST_USE;
 
-/* Returns the recipient whose files the identity decrypts. */
+/* Derives the recipient whose files the identity decrypts. */
 bool age_identity_recipient(const struct age_identity *identity,
                             struct age_recipient *ret_recipient) MUST_USE;
 

@@ -102,10 +102,9 @@ bool container_preamble_encode(uint8_t *to, struct slice header, const struct si
     return true;
 }
 
-enum container_err container_preamble_decode(struct slice bytes, struct slice *ret_header,
-                                             struct signer *ret_signer)
+enum container_err container_preamble_parse(struct slice bytes, struct slice *ret_header,
+                                            struct signer *ret_signer)
 {
-    uint8_t hash[SIGNATURE_HASH_BYTES];
     if (bytes.size < CONTAINER_PREAMBLE_BYTES || get_le32(bytes.data) != SKIPPABLE ||
         memcmp(bytes.data + AT_MAGIC, preamble_magic, MAGIC_BYTES) != 0)
         return CONTAINER_E_MISMATCH;
@@ -120,18 +119,21 @@ enum container_err container_preamble_decode(struct slice bytes, struct slice *r
         return format < CONTAINER_FORMAT ? CONTAINER_E_OLDER : CONTAINER_E_VERSION;
     if (header_bytes > CONTAINER_HEADER_BYTES_MAX || header_bytes != size - AT_HEADER)
         return CONTAINER_E_DAMAGED;
-    struct slice header = slice_of(bytes.data + AT_HEADER, header_bytes);
-    struct signer signer;
-    memcpy(signer.key, bytes.data + AT_SIGNER, sizeof signer.key);
-    if (!hash_two(header, slice_of(NULL, 0), hash))
-        return CONTAINER_E_NOMEM;
-    enum container_err err =
-        signed_check(&signer, SIGNATURE_OF_HEADER, hash, bytes.data + AT_SIGNATURE);
+    *ret_header = slice_of(bytes.data + AT_HEADER, header_bytes);
+    memcpy(ret_signer->key, bytes.data + AT_SIGNER, sizeof ret_signer->key);
+    return CONTAINER_OK;
+}
+
+enum container_err container_preamble_decode(struct slice bytes, struct slice *ret_header,
+                                             struct signer *ret_signer)
+{
+    uint8_t hash[SIGNATURE_HASH_BYTES];
+    enum container_err err = container_preamble_parse(bytes, ret_header, ret_signer);
     if (err != CONTAINER_OK)
         return err;
-    *ret_header = header;
-    *ret_signer = signer;
-    return CONTAINER_OK;
+    if (!hash_two(*ret_header, slice_of(NULL, 0), hash))
+        return CONTAINER_E_NOMEM;
+    return signed_check(ret_signer, SIGNATURE_OF_HEADER, hash, bytes.data + AT_SIGNATURE);
 }
 
 /* ---- index ---- */

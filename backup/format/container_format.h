@@ -52,6 +52,11 @@ bool container_preamble_encode(uint8_t *to, struct slice header, const struct si
 enum container_err container_preamble_decode(struct slice bytes, struct slice *ret_header,
                                              struct signer *ret_signer) MUST_USE;
 
+/* The same without verifying the header's signature, for a caller that goes on to
+ * container_index_decode. The signature there covers the whole preamble. */
+enum container_err container_preamble_parse(struct slice bytes, struct slice *ret_header,
+                                            struct signer *ret_signer) MUST_USE;
+
 /* Returns CONTAINER_E_SIGNER unless `signers` is empty or includes `signer`. */
 enum container_err container_signer_check(const struct signer *signer, const struct signer *signers,
                                           size_t signer_count) MUST_USE;

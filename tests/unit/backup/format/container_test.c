@@ -1,10 +1,12 @@
 #include "backup/format/container_format.h"
 
 #include <criterion/criterion.h>
+#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "backup/format/container_format.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 
@@ -209,6 +211,31 @@ static const struct container_keys all_keys = { identities, 2, NULL, 0 };
 
 /* Flips every bit of an unencrypted file. For an encrypted one, whose header has its own test,
  * about one bit per byte is enough. */
+/* Unlike a bit flip, a forger also corrects the checksum and the hash. */
+Test(container, a_forged_header_is_rejected)
+{
+    const struct slice content = slice_of_text("content");
+    const struct container_keys keys = { .signers = &signer, .signer_count = 1 };
+    struct file file = seal(SIGNED, "header", content);
+    uint8_t hashed[CONTAINER_PREAMBLE_BYTES + 6 + CONTAINER_ENTRY_BYTES], *header;
+    uint8_t *end = file.bytes + file.size - CONTAINER_INDEX_END_BYTES;
+    size_t preamble_bytes = sizeof hashed - CONTAINER_ENTRY_BYTES, size;
+    for (int flips = 1; flips <= 2; flips++) { /* the second restores the original */
+        const enum container_err expected = flips == 1 ? CONTAINER_E_DAMAGED : CONTAINER_OK;
+        file.bytes[CONTAINER_PREAMBLE_BYTES] ^= 1;
+        put_le64(file.bytes + 8, checksum(slice_of(file.bytes + 16, preamble_bytes - 16), 0));
+        memcpy(hashed, file.bytes, preamble_bytes);
+        memcpy(hashed + preamble_bytes, end - CONTAINER_ENTRY_BYTES, CONTAINER_ENTRY_BYTES);
+        cr_assert(EVP_Digest(hashed, sizeof hashed, end, NULL, EVP_sha256(), NULL));
+        cr_assert_eq(read_all(&file, &keys, content), expected);
+        cr_assert_eq(
+            container_header_read(slice_of(file.bytes, file.size), &signer, 1, &header, &size),
+            expected);
+    }
+    free(header);
+    free(file.bytes);
+}
+
 Test(container, slow_every_bit_flip_is_rejected)
 {
     struct slice content = slice_of_text("a content, a content, a content");
