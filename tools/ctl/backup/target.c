@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backup/restore/timestamps.h"
 #include "base/number.h"
 
 const struct flag target_time_flag =
@@ -96,16 +97,53 @@ static void recovery_target_print(FILE *out, const struct plan *plan)
                 time_spec_format(plan->end.wall_ms, time));
 }
 
-/* Estimates the restore time, roughly, for a small machine close to the repository. */
-static uint64_t seconds_estimate(const struct catalog *c, const struct plan *plan)
+/* Returns how much of the log after the base backup has to be replayed, from 0 to 1. */
+static double log_share(const struct catalog *c, const struct plan *plan)
 {
-    enum { BYTES_PER_MS = 50000, ENTRIES_PER_MS = 100 };
     const struct base *base = plan->base;
-    uint64_t all = plan->end.index - base->pos.index;
-    uint64_t entries =
-        base + 1 < c->bases + c->base_count ? base[1].pos.index - base->pos.index : all;
-    uint64_t bytes = base->row_bytes + (all > 0 ? plan->log_bytes / all * entries : 0);
-    return 1 + (bytes / BYTES_PER_MS + entries / ENTRIES_PER_MS) / 1000;
+    const struct recovery_target *target = &plan->recovery_target;
+    if ((target->kind == RECOVERY_TARGET_REVISION ||
+         target->kind == RECOVERY_TARGET_RESTORE_POINT) &&
+        base->revision <= target->revision && target->revision < plan->end.revision)
+        return (double)(target->revision - base->revision) /
+               (double)(plan->end.revision - base->revision);
+    uint64_t scanned_ms = target->wall_ms + 1000 * TIMESTAMPS_SCAN_SEGMENTS;
+    if (target->kind == RECOVERY_TARGET_TIME && base->wall_ms <= scanned_ms &&
+        scanned_ms < plan->end.wall_ms)
+        return (double)(scanned_ms - base->wall_ms) / (double)(plan->end.wall_ms - base->wall_ms);
+    return base + 1 < c->bases + c->base_count ? (double)(base[1].pos.index - base->pos.index) /
+                                                     (double)(plan->end.index - base->pos.index)
+                                               : 1;
+}
+
+static uint64_t round_trip_ms(const struct source *s)
+{
+    struct timeline_record record;
+    struct error ignored;
+    uint64_t began_ms = source_now_ms();
+    IGNORE(fetch_timeline(s->repository, &s->catalog.timeline.id, &record, &ignored) != FETCH_OK,
+           "only the time matters");
+    return max_u64(source_now_ms(), began_ms) - began_ms;
+}
+
+/* Estimates the restore time, roughly, for a small machine. With few writes, most of it goes into a
+ * key exchange and a signature check for each segment. Bundles hide the number of those, but small
+ * segments are a second apart, and have at least a write and an update of the replication slot. */
+static uint64_t seconds_estimate(const struct source *s, const struct plan *plan)
+{
+    enum { BYTES_PER_MS = 50000, ENTRIES_PER_MS = 100, ENCRYPTED_SEGMENTS_PER_MS = 3 };
+    const struct catalog *c = &s->catalog;
+    const struct base *base = plan->base;
+    uint64_t entries = plan->end.index - base->pos.index;
+    uint64_t span_s = (max_u64(plan->end.wall_ms, base->wall_ms) - base->wall_ms) / 1000;
+    uint64_t log_ms = plan->log_bytes / BYTES_PER_MS + entries / ENTRIES_PER_MS;
+    if (s->keys.identity_count > 0)
+        log_ms += min_u64(entries / 2, span_s) / ENCRYPTED_SEGMENTS_PER_MS;
+    size_t rounds = (c->segment_count - catalog_find(c, base->pos.index + 1)) / REDO_HANDLES_MAX;
+    if (rounds > 0)
+        log_ms += rounds * round_trip_ms(s);
+    return 1 + (base->row_bytes / BYTES_PER_MS + (uint64_t)((double)log_ms * log_share(c, plan))) /
+                   1000;
 }
 
 static void plan_print(const struct source *s, const struct plan *plan)
@@ -123,7 +161,7 @@ static void plan_print(const struct source *s, const struct plan *plan)
             time_spec_format(plan->base->wall_ms, time), plan->base->revision,
             plan->base->row_count, base_bytes);
     fprintf(out, "Replay    up to %s of log\n", log_bytes);
-    fprintf(out, "Estimate  about %" PRIu64 " s\n", seconds_estimate(&s->catalog, plan));
+    fprintf(out, "Estimate  about %" PRIu64 " s\n", seconds_estimate(s, plan));
     fflush(out);
 }
 
