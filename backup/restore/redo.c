@@ -55,6 +55,9 @@ bool plan_make(const struct catalog *c, const struct recovery_target *target, st
     if (plan.base == NULL && target->kind == RECOVERY_TARGET_TIME &&
         timestamps_timeline_has(c, target->wall_ms))
         plan.base = &c->bases[0];
+    if (plan.base == NULL && error_is_set(&c->damaged))
+        return error_set(error, "no readable base backup precedes the recovery target: %.600s",
+                         c->damaged.message);
     if (plan.base == NULL || is_after_end(target, &plan.end))
         return error_set(error, "the recovery target is outside the archive: %s",
                          extent_text(c, extent));

@@ -138,6 +138,9 @@ $(B)/holdfast-check: $(CHECK_O) $(LIB)
 $(B)/tests/e2e/writers: $(call objects,tests/e2e/writers.c) $(LIB)
 	$(LINK)
 
+$(B)/tests/e2e/slow_motion: $(call objects,tests/e2e/slow_motion.c) $(LIB)
+	$(LINK)
+
 NEXT := $(B)/next/holdfastd $(B)/next/holdfastctl
 $(NEXT): private ALL_LDFLAGS += $(NEXT_WRAP)
 $(B)/next/holdfastd: $(DAEMON_O) $(NEXT_O) $(call objects,tests/e2e/next_release.c) $(LIB)
@@ -163,6 +166,7 @@ sim-bin: $(B)/holdfast-sim
 crash-bin: $(B)/tests/crash/crash_images
 fuzz-bin: $(B)/tests/fuzz/fuzz
 e2e-bin: binaries library-bin $(NEXT) $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
+	$(B)/tests/e2e/slow_motion \
 	$(B)/holdfast-check $(B)/holdfast-demo $(addprefix $(B)/jepsen/,wire load clock.so gate.so)
 
 ##@ One layer, one suite or one test

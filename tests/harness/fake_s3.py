@@ -1,0 +1,138 @@
+"""An S3 bucket in memory that counts and delays requests. Like the bucket that docs/backup.md recommends, it does
+not let members delete. It checks no signatures; s3.py has a server that does."""
+
+import bisect
+import http.server
+import itertools
+import threading
+import time
+import urllib.parse
+
+PAGE_NAMES = 1000
+
+
+class Bucket(http.server.ThreadingHTTPServer):
+    request_queue_size = 128
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.url = f"s3://bucket?endpoint=http://127.0.0.1:{self.server_port}"
+        self.lock = threading.Lock()
+        self.request_s = self.page_s = 0  # the latency of a request, and that of a listing
+        self.cold = set()  # names that are listed but cannot be read, as in Glacier
+        self.uploads = []
+        self.load({})
+
+    def __enter__(self):
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+        return self
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def load(self, objects):
+        with self.lock:
+            self.objects, self.names, self.requests = dict(objects), sorted(objects), []
+
+    def find(self, text):
+        with self.lock:
+            return [name for name in self.names if text in name]
+
+    def entries(self, prefix, after, delimiter):
+        """Yields each entry of a listing, with the token that continues after it."""
+        at = max(bisect.bisect_left(self.names, prefix), bisect.bisect_right(self.names, after))
+        while at < len(self.names) and (name := self.names[at]).startswith(prefix):
+            if delimiter and (end := name.find(delimiter, len(prefix)) + 1):
+                name = name[:end] + "~"
+                yield f"<CommonPrefixes><Prefix>{name[:end]}</Prefix></CommonPrefixes>", name
+            else:
+                yield f"<Contents><Key>{name}</Key><Size>{len(self.objects[name])}</Size></Contents>", name
+            at = bisect.bisect_right(self.names, name, at)
+
+    def page(self, query):
+        after = query.get("continuation-token") or query.get("start-after", "")
+        entries = self.entries(query.get("prefix", ""), after, query.get("delimiter"))
+        page = list(itertools.islice(entries, min(int(query.get("max-keys", PAGE_NAMES)), PAGE_NAMES)))
+        token = f"<NextContinuationToken>{page[-1][1]}</NextContinuationToken>" if next(entries, None) else ""
+        return success(f"<ListBucketResult><IsTruncated>{'true' if token else 'false'}</IsTruncated>{token}"
+                       f"{''.join(xml for xml, _ in page)}</ListBucketResult>")
+
+    def read(self, name, headers):
+        if name not in self.objects:
+            return failure(404, "NoSuchKey")
+        if name in self.cold:
+            return failure(403, "InvalidObjectState")
+        content = self.objects[name]
+        if "Range" not in headers:
+            return 200, content, {}
+        first, last = map(int, headers["Range"].removeprefix("bytes=").split("-"))
+        if not (part := content[first:last + 1]):
+            return failure(416, "InvalidRange")
+        return 206, part, {"Content-Range": f"bytes {first}-{first + len(part) - 1}/{len(content)}"}
+
+    def write(self, name, query, headers, body):
+        if "uploads" in query:
+            self.uploads.append({})
+            return success(f"<Result><UploadId>{len(self.uploads) - 1}</UploadId></Result>")
+        if "uploadId" in query:
+            parts = self.uploads[int(query["uploadId"])]
+            if "partNumber" in query:
+                parts[query["partNumber"]] = body
+                return success()
+            body = b"".join(parts.values())
+        if name not in self.objects:
+            bisect.insort(self.names, name)
+        elif "If-None-Match" in headers:
+            return failure(412, "PreconditionFailed")
+        self.objects[name] = body
+        return success()
+
+    def respond(self, method, url, headers, body):
+        query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
+        name = urllib.parse.unquote(url.path).partition("/bucket/")[2]
+        with self.lock:
+            self.requests.append(f"{method} {name or query}")
+            if "list-type" in query:
+                return self.page(query)
+            if method == "DELETE":
+                return failure(403, "AccessDenied")
+            return self.read(name, headers) if method in ("GET", "HEAD") else self.write(name, query, headers, body)
+
+
+def success(xml=""):
+    return 200, xml.encode(), {"ETag": '"0"'}
+
+
+def failure(status, code):
+    return status, f"<Error><Code>{code}</Code></Error>".encode(), {}
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def log_message(self, *_):
+        pass
+
+    def handle(self):
+        try:
+            super().handle()
+        except ConnectionError:  # the client was killed
+            pass
+
+    def serve(self):
+        bucket, url = self.server, urllib.parse.urlsplit(self.path)
+        size = int(self.headers.get("Content-Length", 0))
+        if len(body := self.rfile.read(size)) < size:
+            raise ConnectionError
+        status, content, headers = bucket.respond(self.command, url, self.headers, body)
+        time.sleep(bucket.page_s if "list-type" in url.query else bucket.request_s)
+        self.send_response(status)
+        for header in {**headers, "Content-Length": len(content)}.items():
+            self.send_header(*header)
+        self.end_headers()
+        if self.command != "HEAD":
+            self.wfile.write(content)
+
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = serve
