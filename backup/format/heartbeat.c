@@ -10,6 +10,8 @@
 
 enum { LIST_ATTEMPTS = 2, FIND_ATTEMPTS = 3, PRUNE_BATCH = 1024 };
 
+enum { HEARTBEATS_KEPT = 16 }; /* a slow reader must still find the one that it has listed */
+
 uint64_t heartbeat_address(const char *peer_url)
 {
     return checksum(slice_of_text(peer_url), 0);
@@ -32,8 +34,8 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     return *newest == 0;
 }
 
-/* A listing is not atomic. If the leader writes the next heartbeat and removes the previous one
- * meanwhile, it may show neither. */
+/* A listing is not atomic. If the leader writes the next heartbeat and a pruner removes the
+ * previous one meanwhile, it may show neither. */
 static bool newest_find(struct repository *r, const struct timeline_id *timeline,
                         uint64_t *ret_number, struct error *error)
 {
@@ -68,7 +70,7 @@ static bool heartbeat_unpack(struct repository *r, const struct timeline_id *tim
                      path_numbered(timeline, DIR, heartbeat->number).text, container_strerror(err));
 }
 
-/* The leader may remove the heartbeat before or during the read. The error for the latter depends
+/* A pruner may remove the heartbeat before or during the read. The error for the latter depends
  * on the storage: NFS reports a stale handle, and a command may print too few bytes. */
 bool heartbeat_find(struct repository *r, const struct timeline_id *timeline,
                     struct heartbeat *ret_heartbeat, struct error *error)
@@ -129,8 +131,10 @@ bool heartbeat_put(struct repository *r, const struct timeline_id *timeline,
         heartbeat->number = 0;
         return false;
     }
-    if (previous > 0 && repository_may_remove(r))
-        IGNORE(repository_remove(r, path_numbered(timeline, DIR, previous).text) != REPOSITORY_OK,
+    if (heartbeat->number > HEARTBEATS_KEPT && repository_may_remove(r))
+        IGNORE(repository_remove(
+                   r, path_numbered(timeline, DIR, heartbeat->number - HEARTBEATS_KEPT).text) !=
+                   REPOSITORY_OK,
                "members need no permission to remove files");
     return true;
 }

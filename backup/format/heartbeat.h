@@ -2,8 +2,8 @@
  *
  * Heartbeats are numbered, and carry no time. An observer concludes that a timeline is not live if
  * the number stays the same for the heartbeat's timeout, measured on the observer's own clock.
- * Each is a new object, because a repository may forbid overwrites. The leader removes the previous
- * one if it is allowed to, and `backup prune` removes the rest.
+ * Each is a new object, because a repository may forbid overwrites. The leader removes older
+ * ones if it is allowed to, and `backup prune` removes the rest.
  *
  * Thread:   that of the repository handle; blocking.
  * Errors:   false, with a message in `error`. */

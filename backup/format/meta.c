@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "backup/format/fetch.h"
 #include "backup/format/retention.h"
+#include "backup/format/timelines.h"
 #include "base/buffer.h"
 #include "base/number.h"
 
@@ -45,22 +45,27 @@ static enum repository_err own_load(struct repository *r, const struct timeline_
     return err;
 }
 
+/* Predecessors are found by name, because their records may be damaged or in cold storage. */
 enum repository_err meta_load(struct repository *r, const struct timeline_id *timeline,
                               uint32_t predecessors, struct meta *meta)
 {
     enum repository_err err = own_load(r, timeline, meta);
-    uint64_t version = meta->version;
-    uint32_t number = timeline_number(timeline);
-    while (err == REPOSITORY_OK && meta->version == 0 && number > 1 && predecessors-- > 0) {
-        struct timeline_record record;
-        struct error ignored;
-        enum fetch_err found = fetch_record(r, timeline->cluster_id, --number, &record, &ignored);
-        if (found == FETCH_OK)
-            err = own_load(r, &record.id, meta);
-        else if (found == FETCH_FAILED)
-            err = REPOSITORY_E_IO;
+    struct timeline_dirs dirs;
+    struct error ignored;
+    if (err != REPOSITORY_OK || meta->version > 0 || predecessors == 0)
+        return err;
+    if (!timelines_dirs_list(r, &dirs, &ignored))
+        err = REPOSITORY_E_IO;
+    for (size_t i = dirs.count;
+         i-- > 0 && err == REPOSITORY_OK && meta->version == 0 && predecessors > 0;) {
+        if (dirs.items[i].cluster_id != timeline->cluster_id ||
+            timeline_number(&dirs.items[i]) >= timeline_number(timeline))
+            continue;
+        err = own_load(r, &dirs.items[i], meta);
+        predecessors--;
     }
-    meta->version = version;
+    free(dirs.items);
+    meta->version = 0;
     return err;
 }
 

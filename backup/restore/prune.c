@@ -77,21 +77,44 @@ static bool incident_find(struct prune *p, uint64_t *ret_ms)
     return true;
 }
 
+static bool policy_load(struct prune *p, const struct timeline_id *timeline,
+                        struct meta *ret_policy)
+{
+    const struct retention_rules *first = &p->options->first_rules;
+    *ret_policy =
+        (struct meta){ META_WINDOW, 4,
+                       .values = { first->window_ms, first->days, first->weeks, first->months } };
+    return meta_load(p->catalog->repository, timeline, POLICY_PREDECESSORS_MAX, ret_policy) ==
+               REPOSITORY_OK ||
+           repository_failed(p);
+}
+
+/* The current timeline must not inherit a policy that was meant to clear out an earlier one. */
+static bool policy_pass_on(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    struct timeline_head head;
+    struct meta policy;
+    if (!timelines_head(c->repository, c->timeline.id.cluster_id, &head, p->error))
+        return false;
+    if (timeline_number(&head.current.id) <= timeline_number(&c->timeline.id))
+        return true;
+    return policy_load(p, &head.current.id, &policy) &&
+           (policy.version > 0 ||
+            meta_store(c->repository, &head.current.id, &policy) == REPOSITORY_OK ||
+            repository_failed(p));
+}
+
 /* A policy that keeps less is usually a typo, and removal cannot be undone. */
 static bool policy_find(struct prune *p)
 {
     static const char *const flags[] = { "window", "days", "weeks", "months" };
     const struct prune_options *o = p->options;
-    const struct retention_rules *first = &o->first_rules;
     const bool is_default[] = { o->is_default.window, o->is_default.days, o->is_default.weeks,
                                 o->is_default.months };
     uint64_t rules[] = { o->rules.window_ms, o->rules.days, o->rules.weeks, o->rules.months };
-    p->policy =
-        (struct meta){ META_WINDOW, 4,
-                       .values = { first->window_ms, first->days, first->weeks, first->months } };
-    if (meta_load(p->catalog->repository, &p->catalog->timeline.id, POLICY_PREDECESSORS_MAX,
-                  &p->policy) != REPOSITORY_OK)
-        return repository_failed(p);
+    if (!policy_load(p, &p->catalog->timeline.id, &p->policy))
+        return false;
     p->has_unsaved_policy = p->policy.version == 0;
     for (size_t i = 0; i < p->policy.count; i++) {
         uint64_t recorded = min_u64(p->policy.values[i], i == 0 ? INT64_MAX : UINT32_MAX);
@@ -121,6 +144,8 @@ static bool policy_save(struct prune *p, enum repository_err tolerated)
 {
     if (!p->has_unsaved_policy || p->options->is_dry)
         return true;
+    if (p->options->is_forced && !policy_pass_on(p))
+        return tolerated != REPOSITORY_OK; /* it is tried again at the end */
     enum repository_err err =
         meta_store(p->catalog->repository, &p->catalog->timeline.id, &p->policy);
     p->has_unsaved_policy = err != REPOSITORY_OK;
@@ -293,6 +318,16 @@ static bool retention_apply(struct prune *p, uint64_t end_ms)
     }
 }
 
+static void bases_count(struct prune *p)
+{
+    p->result.bases_removed = p->base_bytes = 0;
+    for (size_t i = 0; i < p->catalog->base_count; i++) {
+        p->result.bases_removed += !p->bases[i].is_kept;
+        p->base_bytes += p->bases[i].is_kept ? 0 : p->catalog->bases[i].file_bytes;
+    }
+    p->result.bases_kept = p->catalog->base_count - p->result.bases_removed;
+}
+
 static bool retention_decide(struct prune *p)
 {
     const struct catalog *c = p->catalog;
@@ -306,11 +341,7 @@ static bool retention_decide(struct prune *p)
         return false;
     for (size_t i = c->base_count; i > 0 && p->bases[i - 1].log_kept_until == UINT64_MAX; i--)
         p->result.since_ms = c->bases[i - 1].wall_ms;
-    for (size_t i = 0; i < c->base_count; i++) {
-        p->result.bases_kept += p->bases[i].is_kept;
-        p->result.bases_removed += !p->bases[i].is_kept;
-        p->base_bytes += p->bases[i].is_kept ? 0 : c->bases[i].file_bytes;
-    }
+    bases_count(p);
     return true;
 }
 
@@ -455,6 +486,23 @@ static bool is_replacement(const struct prune *p, size_t i)
            (begins_window || follows_removed);
 }
 
+/* Nothing can be shown to replace the history before a cold base backup, so all of it stays. */
+static bool history_keep(struct prune *p, size_t cold)
+{
+    for (size_t i = 0; i < cold; i++)
+        p->bases[i].is_kept = true;
+    bases_count(p);
+    p->expired.kept_index = p->bases[cold].index;
+    return expired_log_sweep(&p->expired, p->error);
+}
+
+static bool is_cold(struct repository *r, const struct base *base)
+{
+    uint8_t byte;
+    struct repository_got got;
+    return repository_get(r, base_file_name(base, 0).text, 0, &byte, 1, &got) == REPOSITORY_E_COLD;
+}
+
 static bool replacements_verify(struct prune *p)
 {
     const struct catalog *c = p->catalog;
@@ -462,9 +510,11 @@ static bool replacements_verify(struct prune *p)
     uint64_t bytes = 0, total = 0;
     for (size_t i = 0; i < c->base_count; i++)
         total += is_replacement(p, i) ? c->bases[i].file_bytes : 0;
-    for (size_t i = 0; i < c->base_count; i++) {
+    for (size_t i = c->base_count; i-- > 0;) {
         if (!is_replacement(p, i))
             continue;
+        if (is_cold(c->repository, &c->bases[i]))
+            return history_keep(p, i);
         if (!verify_base(&p->options->worker_pool, &c->bases[i], &error))
             return error_set(
                 p->error,

@@ -15,7 +15,7 @@ enum {
     BUSY_CHECK_MS = 2000, /* every write is lost once the cluster is superseded */
     OBSERVE_MS = 1000,
     /* Clients wait this long for an unresponsive repository after an outage, during which a standby
-     * may have been promoted, and when a cluster has been promoted or forced. */
+     * may have been promoted, and when a cluster has been promoted. */
     PATIENCE_MS = 3000,
 };
 
@@ -46,6 +46,9 @@ static const char *why_unrecorded(const struct archive *a)
         return "waiting for the lease of the superseded cluster to expire";
     if (t->observed.record != 0)
         return "waiting to see whether another cluster is still writing the current timeline";
+    if (node_succession(a->options.node)->reason == EPOCH_FORCE && a->chain.job.failures > 0)
+        return "waiting to store a timeline record; if the old members are stopped, restart "
+               "without --backup-repository";
     return "waiting to store a timeline record in the backup repository";
 }
 
@@ -104,17 +107,16 @@ static const char *why_suspended(const struct archive *a)
     return NULL;
 }
 
+/* A promoted standby has stored its record already, unless the operator has waived that. A forced
+ * member has not, and only the repository can tell whether the old cluster is still running. */
 static void waiver_update(struct archive *a, uint64_t now_ms)
 {
     struct chain_term *t = &a->chain.now;
     const struct succession *own = node_succession(a->options.node);
     if (!decides(a) || own->lineage.unrecorded == 0 || own->fence.index != 0 || t->is_waived ||
         t->awaited != 0 || t->observed.record != 0 || t->lacks_keys ||
-        (own->reason != EPOCH_PROMOTION && own->reason != EPOCH_FORCE))
+        own->reason != EPOCH_PROMOTION)
         return;
-    if (own->reason == EPOCH_FORCE && a->chain.job.is_running && a->chain.job.failures == 0 &&
-        !repository_job_has_stalled(&a->chain.job, REPOSITORY_JOB_STALL_MS))
-        return; /* a slow check may yet find that the old cluster is running */
     t->is_waived = now_ms >= t->reached_ms + PATIENCE_MS;
     if (t->is_waived)
         LOG_WARNF("cannot store a timeline record: serving clients without one. Another cluster "

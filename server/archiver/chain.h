@@ -8,8 +8,8 @@
  *   3. It bumps the revision, if the record says so.
  *   4. It replicates the record (state/machine/succession.h). Log shipping then uses the timeline.
  *
- * A new epoch serves no clients until step 4. After a promotion or forced restart, that is waived
- * if the repository is unreachable; the cluster then appends its record later, or is fenced.
+ * A new epoch serves no clients until step 4. After a promotion, that is waived if the repository
+ * is unreachable; the cluster then appends its record later, or is fenced.
  *
  * A bucket's expiry rule removes the marker and the records first, since they are the oldest
  * objects. Overwrites may be forbidden, so the leader stores them again once they are gone. One

@@ -275,8 +275,8 @@ def test_blank_members_find_their_cluster_after_the_list_was_brought_up_to_date(
         cluster.nodes.remove(first)
         wait_until(lambda: holdfastctl(cluster.endpoints, "member", "remove", first.name, check=False) and
                    first.name not in members(cluster))
-        beats = set()
-        wait_until(lambda: evidence != "archive" or beats.update(layout.heartbeats(tmp_path)) or len(beats) > 3)
+        beats = set(layout.heartbeats(tmp_path))
+        wait_until(lambda: evidence != "archive" or len(set(layout.heartbeats(tmp_path)) - beats) >= 3)
         wait_until(lambda: evidence != "witness" or len(list(tmp_path.glob("witness/clusters/*"))) > 1)
         for node in cluster.nodes:
             node.flags = [*first.flags, "--initial-cluster", ",".join(f"{n.name}={n.peer_url}" for n in cluster.nodes)]

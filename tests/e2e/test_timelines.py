@@ -298,9 +298,10 @@ def test_a_forced_restart_gives_up_archived_writes_only_on_request(root, tmp_pat
         shutil.move(stale, node.data_dir)
         away = root.rename(root.with_name("away"))
         flags, node.flags = node.flags, ["--force-new-cluster"]
-        node.start().wait_for("this member is now the only member").stop()
+        holdfastctl(node.start().wait_ready().endpoint, "put", "key", "forced")
+        node.stop()
         node.flags = flags
-        node.start().wait_for("serving clients without one")
+        node.start().wait_ready()
         away.rename(root)
         node.wait_for("has entries that this cluster lacks")
         assert holdfastctl(node.endpoint, "unfence", check=False).returncode != 0

@@ -98,7 +98,7 @@ static void test_force_beside_slowly(struct scenario_run *s)
     struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
     scenario_isolate(s, 0);
     world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
-    w->hosts[0].host->lookup_ms = 5000;
+    w->hosts[0].host->lookup_ms = 11000;
     world_start(&w->hosts[0], (struct world_flags){ .forces = true });
     world_advance(w, 30 * w->hosts[0].host->lookup_ms);
     const struct node *node = sim_host_node(w->hosts[0].host);

@@ -296,7 +296,8 @@ void world_force_again(struct world_host *h)
         data_directory_rearm(h->host);
 }
 
-/* No client writes meanwhile, because the oracle assumes that every member has the repository. */
+/* The oracle assumes that every member has the repository, so it is not told of the one write after
+ * which the member no longer waits for that. */
 void world_force_without_archive(struct world_host *h, struct world_flags flags)
 {
     enum { FORCE_MS = 500 };
@@ -307,6 +308,8 @@ void world_force_without_archive(struct world_host *h, struct world_flags flags)
     oracle_permit(&h->world->oracle, PERMIT_REWIND, h->host->index, 0);
     h->host->flags.backup_repositories.count = 0;
     IGNORE(sim_host_start(h->host), "world_start handles its exit code");
+    sim_run_until(h->world->sim, h->world->sim->now_us + FORCE_MS * 1000);
+    writers_put_untracked(h);
     sim_run_until(h->world->sim, h->world->sim->now_us + FORCE_MS * 1000);
     world_start(h, flags);
 }

@@ -123,6 +123,7 @@ void world_heal(struct world *w); /* ends all faults and partitions */
 /* ---- writers.c: one client per host ---- */
 
 void writers_turn(struct world *w);
+void writers_put_untracked(struct world_host *h); /* to a key that the oracle ignores */
 
 /* Reads all writes from a host, and checks them. Returns false if it does not respond. */
 bool writers_read(struct world_host *h, struct oracle_state *ret_state);

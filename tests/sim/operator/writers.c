@@ -117,6 +117,14 @@ void writers_turn(struct world *w)
     }
 }
 
+void writers_put_untracked(struct world_host *h)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key = bytes_of("untracked");
+    if (h->host->daemon)
+        scenario_begin(h->world->run, h->host->index, "/etcdserverpb.KV/Put", &put.base);
+}
+
 bool writers_read(struct world_host *h, struct oracle_state *ret_state)
 {
     struct world *w = h->world;

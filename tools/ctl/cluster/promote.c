@@ -79,7 +79,8 @@ static void old_region_report(const struct ctl *ctl, const struct promotion *p, 
     if (!p->has_record && !is_fenced)
         fputs("Warning: nothing could be fenced, because the new cluster has no timeline record in "
               "the repository. The old region may still be taking writes, and will not learn of "
-              "this promotion: stop its members, and promote no other standby.\n",
+              "this promotion until that is stored: stop its members, and promote no other "
+              "standby.\n",
               ctl->errors);
     else if (!p->has_record)
         fputs("Warning: the new cluster has no timeline record in the repository, so nothing "

@@ -141,11 +141,18 @@ Test(timelines, only_the_newest_heartbeat_is_kept)
     cr_assert(heartbeat_find(rig.repository, &second, &found, &error));
     cr_assert(found.number == 3 && found.timeout_ms == 7 && found.is_lease);
     cr_assert(heartbeat_put(rig.repository, &second, &next_leader, &error));
-    plant(path_numbered(&second, "heartbeats", 1), slice_of_text("not removed"));
     cr_assert(heartbeats_prune(rig.repository, &second, &error));
     cr_assert_str_eq(archive_rig_names(&rig, "heartbeats"), "4 ");
     plant(path_numbered(&second, "heartbeats", 5), slice_of_text("junk"));
     cr_assert_not(heartbeat_find(rig.repository, &second, &found, &error));
+}
+
+Test(timelines, a_heartbeat_outlasts_a_slow_reader)
+{
+    struct heartbeat own = { .timeout_ms = 7 };
+    for (int i = 0; i < 18; i++)
+        cr_assert(heartbeat_put(rig.repository, &second, &own, &error));
+    cr_assert_eq(strncmp(archive_rig_names(&rig, "heartbeats"), "3 4 5 ", 6), 0);
 }
 
 /* The first call of `operation` runs `instead`, as if the heartbeat were removed during it. */

@@ -436,6 +436,58 @@ Test(prune, the_recorded_policy_binds_other_pruners_and_later_timelines)
     cr_assert(strstr(archive_rig_names(&rig, "base"), "111/manifest"));
 }
 
+Test(prune, the_policy_survives_an_unreadable_timeline_record)
+{
+    cr_assert_str_eq(attempt((struct prune_options){ .rules.days = 9 }), "");
+    const struct object_path record = path_timeline_object(&rig.timeline);
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 101, .began_ms = 6 * DAY_MS });
+    cr_assert_eq(
+        repository_put(rig.repository, record.text, REPOSITORY_REPLACE, slice_of_text("x")),
+        REPOSITORY_OK);
+    days_add(6, 8);
+    cr_assert_str_eq(attempt(scheduled), "");
+    cr_assert(strstr(archive_rig_names(&rig, "base"), "111/manifest"));
+}
+
+Test(prune, clearing_an_earlier_timeline_leaves_the_policy_of_the_current_one)
+{
+    struct catalog old;
+    struct prune_result result;
+    struct error error;
+    cr_assert_str_eq(attempt((struct prune_options){ .rules.days = 9 }), "");
+    archive_rig_catalog(&rig, &old);
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 101, .began_ms = 6 * DAY_MS });
+    days_add(6, 8);
+    const struct prune_options clear = {
+        .catalog = &old, .worker_pool = rig.worker_pool, .now_ms = 99 * DAY_MS, .is_forced = true
+    };
+    cr_assert(prune_run(&clear, &result, &error), "%s", error.message);
+    catalog_done(&old);
+    cr_assert_str_eq(attempt(scheduled), "");
+    cr_assert(strstr(archive_rig_names(&rig, "base"), "111/manifest"));
+}
+
+static enum repository_err cold_get(struct repository *r, const char *name, uint64_t offset,
+                                    uint8_t *to, size_t size, struct repository_got *ret_got)
+{
+    return strstr(name, "0021/rows-")
+               ? repository_fail(r, REPOSITORY_E_COLD, "%s is cold", name)
+               : repository_file_kind.get(r, name, offset, to, size, ret_got);
+}
+
+Test(prune, a_cold_base_backup_keeps_only_what_precedes_it)
+{
+    static struct repository_kind cold;
+    cold = repository_file_kind;
+    cold.get = cold_get;
+    rig.handles[0]->kind = rig.handles[1]->kind = &cold;
+    restore_point_add("deploy", 25);
+    cr_assert_str_eq(attempt((struct prune_options){ .rules.window_ms = DAY_MS }), "");
+    expect("base", BASE("1", "00000000000003e9") BASE("21", "00000000000003fd")
+                       BASE("61", "0000000000000425") BASE("81", "0000000000000439"));
+    expect("log", "1.seg 2.seg 12.seg 22.seg 62.seg 72.seg 82.seg 92.seg ");
+}
+
 Test(prune, a_planted_policy_expires_nothing)
 {
     struct prune_options options = scheduled;
