@@ -170,7 +170,7 @@ def test_a_restored_cluster_starts_where_the_restore_ended(revision, is_valid):
 @pytest.mark.parametrize("archived, notices, is_valid", [(8, [], True), (9, [], False), (9, [oracle.SUPERSEDED], True)])
 def test_a_forced_restart_keeps_what_the_archive_has(archived, notices, is_valid):
     history = History()
-    history.oracle.check_forced(history.fail_over(*notices)[0].cluster, ids(history.old[:archived]), 9.5)
+    history.oracle.check_forced(history.fail_over(*notices)[0].cluster, ids(history.old[:archived]))
     assert (history.verdict() == "") == is_valid
 
 

@@ -56,6 +56,7 @@ static void cluster_open(void)
 {
     scenario_run_open(&scenario_run, &(struct scenario_run_options){
                                          .seed = 1, .node_count = 3, .uses_defaults = true });
+    scenario_run.sim->is_measured = true;
     scenario_start(&scenario_run);
     leader = scenario_leader(&scenario_run);
     follower = (leader + 1) % 3;

@@ -225,7 +225,7 @@ static void on_turn_end(void *owner)
     struct sim_host *h = owner;
     if (h->daemon)
         daemon_turn_end(h->daemon);
-    if (h->daemon && !h->proc->is_dead) /* the turn may have freed it */
+    if (h->daemon && !h->proc->is_dead && !h->sim->is_measured) /* the turn may have freed it */
         daemon_check_invariants(h->daemon);
 }
 

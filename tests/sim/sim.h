@@ -98,6 +98,7 @@ struct sim {
     bool is_ending;                          /* members are no longer restarted */
     bool expects_hash_mismatch;              /* a scenario makes members report a wrong hash */
     bool has_operator;                       /* operator/world.h supervises and checks the hosts */
+    bool is_measured;                        /* so no invariants are checked after a turn */
     bool has_failed;                         /* a checker has failed, which ends the run */
 };
 
