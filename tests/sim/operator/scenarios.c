@@ -107,6 +107,24 @@ static void test_force_beside_slowly(struct scenario_run *s)
     world_close(w);
 }
 
+/* The old majority takes writes after the forced restart, and cannot archive them. */
+static void test_force_demotes(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
+    scenario_isolate(s, 0);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    fake_repository_trap(w->sim->fake_repository, FAKE_REPOSITORY_FILTERED, "/log/");
+    world_start(&w->hosts[0], (struct world_flags){ .forces = true, .supersedes = 1 });
+    world_advance(w, DECISION_MS);
+    scenario_unblock_all(s);
+    world_advance(w, DECISION_MS);
+    fake_repository_trap(w->sim->fake_repository, FAKE_REPOSITORY_HEALTHY, "");
+    recovery_finish(w);
+    scenario_expect(s, !strstr(command_lost(w).output, "Unknown"),
+                    "the old members were not demoted");
+    world_close(w);
+}
+
 /* Without the repository, the forced member serves clients, but it has superseded nothing. */
 static void test_force_unrecorded(struct scenario_run *s)
 {
@@ -451,7 +469,9 @@ const struct scenario scenarios_of_operators[] = {
       test_force_beside, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "force-beside-slowly", "nor does it serve clients while a slow repository is checked",
       test_force_beside_slowly, .nodes = 5, .backup = ARCHIVE_ONLY },
-    { "force-unrecorded", "nor does one that serves clients without a timeline record",
+    { "force-then-demote", "the fenced members that it has left behind can save their writes",
+      test_force_demotes, .nodes = 5, .backup = ARCHIVE_ONLY },
+    { "force-unrecorded", "a forced member without a timeline record stops no majority",
       test_force_unrecorded, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "restore-then-force", "a leftover --force-new-cluster does not undo a point-in-time recovery",
       test_restore_forced, .nodes = 3, .backup = ARCHIVE_ONLY },
