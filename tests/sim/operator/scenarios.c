@@ -119,7 +119,11 @@ static void test_force_demotes(struct scenario_run *s)
     scenario_unblock_all(s);
     world_advance(w, DECISION_MS);
     fake_repository_trap(w->sim->fake_repository, FAKE_REPOSITORY_HEALTHY, "");
-    recovery_finish(w);
+    for (uint32_t i = 1; i < 3; i++) {
+        w->hosts[i].host->lookup_ms = 500; /* the forced member responds before the repository */
+        world_start(&w->hosts[i], (struct world_flags){ .follows = true });
+    }
+    world_advance(w, 2 * DECISION_MS);
     scenario_expect(s, !strstr(command_lost(w).output, "Unknown"),
                     "the old members were not demoted");
     world_close(w);
