@@ -18,6 +18,8 @@
 #include "backup/format/object_path.h"
 #include "raft/types.h"
 
+enum { SEGMENT_ENTRIES_MAX = 16384 }; /* pruning relies on this */
+
 struct segment {
     struct timeline_id timeline;
     uint64_t first_index;

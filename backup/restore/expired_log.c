@@ -24,13 +24,15 @@ static bool is_kept(const struct sweep *s, uint64_t first_index, uint64_t last_i
 /* Returns the last entry of an expired segment, or 0 if it is kept.
  *
  * A segment appears to end where the next name starts, but names are not signed. The last readable
- * one before a part of the log that is kept is therefore checked against its own header. */
+ * one before a part of the log that is kept is therefore checked against its own header. That
+ * search ends where no segment could reach so far, since years of them may be unreadable. */
 static uint64_t segment_judge(struct sweep *s, uint64_t first_index)
 {
     const struct catalog *c = s->log->catalog;
     uint64_t last_index = s->next_index - 1;
     bool stays = first_index >= c->last.first_index || is_kept(s, first_index, first_index);
-    if (!stays && (s->is_at_boundary || is_kept(s, first_index, last_index))) {
+    if (!stays && is_kept(s, first_index, first_index + SEGMENT_ENTRIES_MAX) &&
+        (s->is_at_boundary || is_kept(s, first_index, last_index))) {
         struct segment head;
         struct error ignored;
         enum fetch_err err =

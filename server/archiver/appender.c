@@ -5,6 +5,8 @@
 #include "backup/format/fetch.h"
 #include "base/number.h"
 
+_Static_assert((int)LOG_READER_ENTRIES_MAX <= (int)SEGMENT_ENTRIES_MAX, "a batch is one segment");
+
 bool appender_open(struct appender *a, struct node *node, struct segment end)
 {
     appender_close(a);

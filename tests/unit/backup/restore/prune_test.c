@@ -488,6 +488,35 @@ Test(prune, a_cold_base_backup_keeps_only_what_precedes_it)
     expect("log", "1.seg 2.seg 12.seg 22.seg 62.seg 72.seg 82.seg 92.seg ");
 }
 
+static _Atomic int old_reads;
+
+static enum repository_err unread_get(struct repository *r, const char *name, uint64_t offset,
+                                      uint8_t *to, size_t size, struct repository_got *ret_got)
+{
+    old_reads += strstr(name, "0092.seg") != NULL;
+    return repository_file_kind.get(r, name, offset, to, size, ret_got);
+}
+
+Test(prune, the_search_for_a_readable_segment_ends_near_the_window)
+{
+    static struct repository_kind unread;
+    rig.index += 2 * SEGMENT_ENTRIES_MAX;
+    for (uint64_t day = 10; day < 20; day++) {
+        archive_rig_base(&rig, day * DAY_MS);
+        archive_rig_log(&rig, 1, day * DAY_MS);
+        cr_assert_eq(repository_put(rig.repository, path_segment(&rig.timeline, rig.index).text,
+                                    REPOSITORY_REPLACE, slice_of_text("unreadable")),
+                     REPOSITORY_OK);
+    }
+    archive_rig_log(&rig, 1, 20 * DAY_MS);
+    unread = repository_file_kind;
+    unread.get = unread_get;
+    rig.handles[0]->kind = rig.handles[1]->kind = &unread;
+    cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true }), "");
+    cr_assert_null(strstr(archive_rig_names(&rig, "log"), "92.seg"));
+    cr_assert_eq(old_reads, 1); /* for its timestamps */
+}
+
 Test(prune, a_planted_policy_expires_nothing)
 {
     struct prune_options options = scheduled;
