@@ -99,7 +99,8 @@ static bool scan_run(struct repository_job *job)
 static void losses_report(struct archive *a)
 {
     const struct ship *s = &a->ship;
-    bool lacks_base = !s->found.has_base && a->wanted.base_index > 0;
+    /* The scan may have missed a base backup that was completed while it ran. */
+    bool lacks_base = !s->found.has_base && s->expected.slot.base_index > 0;
     if (s->found.is_complete && !lacks_base)
         return;
     LOG_WARNF("the repository has lost files; taking a new base backup",

@@ -495,6 +495,17 @@ static void test_records_expire(struct scenario_run *s)
     scenario_heal(s);
 }
 
+/* The first scan of the timeline overlaps the upload. */
+static void test_first_base(struct scenario_run *s)
+{
+    fake_repository_traits_set(s->sim->fake_repository,
+                               (struct fake_repository_traits){ .request_us = 1000 });
+    begin(s);
+    scenario_advance(s, SETTLE_MS);
+    const struct archives *archives = daemon_monitor(scenario_host(s, 0)->daemon)->archive;
+    scenario_expect(s, archives_status(archives).counters.bases == 1, "it was taken again");
+}
+
 const struct scenario scenarios_of_archiving[] = {
     { "records-expire", "archiving continues after the timeline records have expired",
       test_records_expire, .nodes = 3, .backup = ARCHIVE_ONLY },
@@ -534,5 +545,7 @@ const struct scenario scenarios_of_archiving[] = {
       test_stop_with_leader_cut_off, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "stop-in-time", "an unreachable repository delays a shutdown only up to the limit",
       test_stop_in_time, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "first-base-backup", "a new cluster does not mistake its first base backup for a lost one",
+      test_first_base, .nodes = 1, .backup = ARCHIVE_ONLY },
     { 0 },
 };
