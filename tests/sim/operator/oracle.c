@@ -145,8 +145,9 @@ bool oracle_is_live(const struct oracle *o, uint64_t for_us)
 static bool are_unrelated(const struct oracle *o, const struct oracle_cluster *a,
                           const struct oracle_cluster *b)
 {
-    return (a->began_us < o->emptied_us) != (b->began_us < o->emptied_us) &&
-           o->writes[a->last].first != o->writes[b->last].first;
+    const struct oracle_write *first_a = &o->writes[o->writes[a->last].first];
+    const struct oracle_write *first_b = &o->writes[o->writes[b->last].first];
+    return (first_a->sent_us < o->emptied_us) != (first_b->sent_us < o->emptied_us);
 }
 
 /* Returns NULL if `next` may replace the primary, or else what is wrong with it. */
