@@ -58,6 +58,8 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     m.parent = (char *)(uintptr_t)timeline->parent.text;
     m.parent_index = timeline->parent_index;
     m.parent_term = timeline->parent_term;
+    m.fork_index = timeline->fork.index;
+    m.fork_term = timeline->fork.term;
     m.begin_index = timeline->begin_index;
     m.first_revision = timeline->first_revision;
     m.began_ms = timeline->began_ms;
@@ -103,6 +105,7 @@ enum container_err timeline_unpack(const struct backup_keys *keys, struct slice 
                                    .continues = m->continues,
                                    .parent_index = m->parent_index,
                                    .parent_term = m->parent_term,
+                                   .fork = { .term = m->fork_term, .index = m->fork_index },
                                    .begin_index = m->begin_index,
                                    .first_revision = m->first_revision,
                                    .began_ms = m->began_ms,

@@ -40,6 +40,9 @@ struct timeline_record {
     uint64_t lease_ms;      /* of its cluster, or an earlier one, before its first heartbeat */
     uint64_t applied_index; /* of the writer, when it made the record */
     uint64_t writer_id;     /* a member or standby */
+    /* The last entry before the epoch, if that belongs to an epoch which had no timeline and so
+     * could not be the parent; otherwise zero. */
+    struct raft_pos fork;
     /* The epochs of this record and of those before it in this repository, superseded or not.
      * Numbers cannot tell these from others, because a rollback or a clone reuses them. */
     struct epoch_set chain;

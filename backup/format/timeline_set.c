@@ -170,6 +170,12 @@ struct timeline_fork timeline_set_fork(const struct timeline_set *set,
     const struct timeline_record *child = item_find(set, &set->current.id), *earliest = NULL;
     for (size_t steps = 0; child && steps < set->count; steps++) {
         const struct timeline_record *parent = timeline_set_parent(set, child);
+        /* The epoch may have got its timeline only after the child was recorded. */
+        if (child->fork.index > child->parent_index && child->history == timeline->history &&
+            epoch_of(child->fork.term) == timeline->epoch && child->reason != EPOCH_DIVERGENCE &&
+            !(parent && timeline_has_same_epoch(parent, timeline)) &&
+            (!earliest || earliest->parent_index >= child->fork.index))
+            return (struct timeline_fork){ child->fork, child };
         if (parent && !timeline_has_same_epoch(parent, child) &&
             (!earliest || child->parent_index < earliest->parent_index))
             earliest = child;

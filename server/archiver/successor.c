@@ -49,7 +49,7 @@ void successor_depart(struct successor *s, const struct succession *own)
     struct timeline_record *t = &s->record;
     if (own->departure.index >= t->parent_index)
         return;
-    s->fork = own->fork;
+    t->fork = own->fork;
     t->parent_index = own->departure.index;
     t->parent_term = own->departure.term;
     t->parent_hash = 0;
@@ -80,7 +80,7 @@ static bool parent_find(struct successor *s, struct repository *r,
     struct timeline_record *t = &s->record;
     const struct raft_pos named = { .term = t->parent_term, .index = t->parent_index };
     enum fetch_err err =
-        s->fork.index > 0 ? parent_try(t, s->fork, r, *current, error) : FETCH_ABSENT;
+        t->fork.index > 0 ? parent_try(t, t->fork, r, *current, error) : FETCH_ABSENT;
     if (err != FETCH_OK && err != FETCH_FAILED)
         err = parent_try(t, named, r, *current, error);
     return err != FETCH_FAILED;
@@ -145,7 +145,7 @@ static bool ancestry_complete(struct successor *s, struct repository *r,
             t->first_revision = newest->first_revision;
         return true;
     }
-    uint64_t fork_term = s->fork.index > 0 ? s->fork.term : t->parent_term;
+    uint64_t fork_term = t->fork.index > 0 ? t->fork.term : t->parent_term;
     bool continues_newest = newest->epoch == epoch_of(fork_term) && t->reason != EPOCH_DIVERGENCE;
     return continues_newest || is_rolled_back || revision_raise(t, r, newest, error);
 }

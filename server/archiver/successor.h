@@ -11,10 +11,9 @@
 struct successor {
     struct timeline_record record; /* without a name until successor_complete */
     uint32_t known;                /* the highest timeline number that the writer has seen */
-    uint32_t gives_up;    /* the timeline that the operator has named to lift a fence; 0: none */
-    uint32_t random;      /* for the name */
-    struct raft_pos fork; /* of the epoch, if the record names an earlier one; else zero */
-    uint64_t wait_ms;     /* result: for the lease of the superseded cluster to expire */
+    uint32_t gives_up; /* the timeline that the operator has named to lift a fence; 0: none */
+    uint32_t random;   /* for the name */
+    uint64_t wait_ms;  /* result: for the lease of the superseded cluster to expire */
 };
 
 /* Describes a timeline of the node's epoch that forks off `parent` after the entry at `fork`, whose

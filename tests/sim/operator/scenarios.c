@@ -236,6 +236,33 @@ static void test_unrecorded_twice_fenced(struct scenario_run *s)
     end(w, FIRST);
 }
 
+/* The promoted epoch gets a timeline only when the members that were left behind return. */
+static void test_unrecorded_parent(struct scenario_run *s)
+{
+    enum { FORCED = 1 };
+    char kept[16];
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1, 3, 1 } });
+    const struct promote_flags flags = { .forces = true, .without_archive = true };
+    world_stop(&w->hosts[FIRST], false);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    WORLD_EACH_AT (h, w, 1)
+        world_fault_set(h, WORLD_CUT_OFF);
+    expect_success(w, command_promote(&w->hosts[FORCED], flags, WORLD_PATIENCE_MS));
+    snprintf(kept, sizeof kept, ORACLE_KEY_FORMAT, w->hosts[FORCED].acked);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    WORLD_EACH_AT (h, w, 1)
+        world_stop(h, false);
+    world_heal(w);
+    world_start(&w->hosts[FORCED], (struct world_flags){ .forces = true });
+    world_advance(w, DECISION_MS);
+    for (uint32_t i = FORCED + 1; i < FORCED + 3; i++)
+        world_start(&w->hosts[i], w->hosts[i].flags);
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, !strstr(command_lost(w).output, kept), "%s is listed", kept);
+    recovery_finish(w);
+    world_close(w);
+}
+
 static void test_outage_ends(struct scenario_run *s)
 {
     struct world *w = begin(s, false);
@@ -485,6 +512,8 @@ const struct scenario scenarios_of_operators[] = {
       test_unrecorded_twice, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "unrecorded-twice-fenced", "`standby lost` accounts for an epoch that never had a timeline",
       test_unrecorded_twice_fenced, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "unrecorded-parent", "it omits the writes of such an epoch that a forced member has kept",
+      test_unrecorded_parent, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "outage-ends", "a superseded cluster is fenced soon after a long outage of the repository",
       test_outage_ends, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "stale-supersede-flag", "--supersede-timeline gives up only the timeline that it names",
