@@ -18,8 +18,6 @@ static size_t addr_bytes_min(int family)
     return family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_un);
 }
 
-/* HTTP/1.1 has no pings, so without TCP keepalive an idle connection to a dead host would stay open
- * indefinitely. */
 static struct io_addr addr_from(const void *sa, socklen_t size)
 {
     struct io_addr addr = { .sa_size = size };
@@ -27,11 +25,23 @@ static struct io_addr addr_from(const void *sa, socklen_t size)
     return addr;
 }
 
+static bool option_set(int fd, int level, int name, int value)
+{
+    return setsockopt(fd, level, name, &value, sizeof value) == 0;
+}
+
+/* NATs and firewalls silently drop a connection that has been idle for minutes, and most clients
+ * send no pings. TCP keepalive prevents that (L2), and detects a dead host after two minutes. */
+enum { KEEPALIVE_IDLE_S = 30, KEEPALIVE_INTERVAL_S = 10, KEEPALIVE_PROBES = 9 };
+
+/* An accepted socket inherits these from its listener. */
 static bool options_set(int fd)
 {
-    int on = 1;
-    return setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) == 0 &&
-           setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on) == 0;
+    return option_set(fd, IPPROTO_TCP, TCP_NODELAY, 1) &&
+           option_set(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S) &&
+           option_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S) &&
+           option_set(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES) &&
+           option_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 }
 
 /* ---- socket buffers ---- */

@@ -381,6 +381,9 @@ LOOP_TEST(loop_net, sockets_have_nodelay_keepalive_and_cloexec)
         cr_expect_eq(on, 1, "TCP_NODELAY");
         cr_assert_eq(getsockopt(fds[i], SOL_SOCKET, SO_KEEPALIVE, &on, &size), 0);
         cr_expect_eq(on, 1, "SO_KEEPALIVE");
+        int idle_s = 0;
+        cr_assert_eq(getsockopt(fds[i], IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, &size), 0);
+        cr_expect_lt(idle_s, 60, "a NAT may forget the connection before the first probe");
         cr_expect(fcntl(fds[i], F_GETFD) & FD_CLOEXEC);
     }
     loop_close(l);
