@@ -13,6 +13,7 @@ import pytest
 from etcd3 import etcdrpc as pb
 
 from harness.cluster import Cluster, wait_until
+from harness.metrics import metric
 from harness.rpc import DEADLINE_S, Client, Delete, Put, prefix_end, txn
 
 PUT, DELETE = 0, 1
@@ -171,6 +172,20 @@ def test_slow_client_loses_nothing(client, stream, prefix):
     for _ in range(99):
         client.put(prefix, value)
     assert [e[3] for e in stream.events(100)] == list(range(first, first + 100))
+
+
+def test_requests_are_answered_while_a_large_event_is_queued(cluster, client, prefix):
+    """The event cannot leave the member, because this client's window stays small until it reads."""
+    with Client(cluster.nodes[0].endpoint, [("grpc.http2.bdp_probe", 0)]) as slow, Stream(slow) as stream:
+        client.put(prefix, bytes(1 << 20))
+        revision = slow.put(prefix, bytes(1 << 20)).header.revision
+        events = metric(cluster.nodes[0], "etcd_debugging_mvcc_events_total")
+        stream.create(key=prefix, prev_kv=True, start_revision=revision)
+        wait_until(lambda: metric(cluster.nodes[0], "etcd_debugging_mvcc_events_total") > events)
+        stream.cancel(0)
+        wait_until(lambda: metric(cluster.nodes[0], "etcd_debugging_mvcc_watcher_total") == 0)
+        assert stream.next().events and stream.next().canceled
+        stream.create(key=prefix)
 
 
 def test_many_watches_on_a_stream(client, stream, prefix):
