@@ -21,6 +21,10 @@ void node_measure_matrix(const struct node *node, struct placement_matrix *ret_m
 /* Whether the link to the member works, judging only from this end. */
 bool node_measure_hears(const struct node *node, uint64_t member);
 
+/* Returns when we sent the last ping that the member has answered; 0: none. Urgent messages from
+ * before then have either arrived or been lost. Returns the current time if we do not ping it. */
+uint64_t node_measure_answered_ms(const struct node *node, uint64_t member);
+
 /* Returns the times of all pings that the member has answered within MEASURE_SAMPLES intervals, or
  * NULL if we do not ping it. Valid until the end of the turn. */
 const struct histogram *node_measure_round_trips(const struct node *node, uint64_t member);

@@ -6,7 +6,8 @@
  *
  * Owner:    the caller embeds the struct and keeps it until `done` has run.
  * Thread:   the event loop.
- * Bounds:   the same count and timeout as for writes. */
+ * Bounds:   the same count and timeout as for writes. At most LEASE_RPC_WINDOW are in transit to
+ *           the leader and back; the others wait for their turn. */
 #ifndef SERVER_LEASE_RPC_H
 #define SERVER_LEASE_RPC_H
 
@@ -15,6 +16,9 @@
 #include "base/list.h"
 #include "proto/etcd_error.h"
 #include "server/node/replica/module.h"
+
+/* About 60 KB, which a link of 5 Mbit/s carries within a heartbeat interval. */
+enum { LEASE_RPC_WINDOW = 1024 };
 
 struct lease_result {
     bool found; /* false: the lease does not exist, or has expired */
@@ -40,6 +44,8 @@ struct lease_rpc {
     uint64_t round_ms;    /* and since when */
     uint64_t deferred_ms; /* when it began to wait for committed entries; 0: it has not */
     bool has_waited;      /* long enough for them */
+    bool is_sent;         /* it counts against the window, */
+    uint64_t sent_ms;     /* since then */
 };
 
 /* A request cannot be cancelled. It occupies the link and the leader until it completes, so the

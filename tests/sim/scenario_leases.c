@@ -1,9 +1,12 @@
 /* Slow loads, deletes and revocations must not make a lease expire early, or stall its renewals. */
+#include <errno.h>
 #include <stdio.h>
 
 #include "lease.pb-c.h"
 #include "server/lease/expiry.h"
+#include "server/lease/rpc.h"
 #include "tests/sim/lease_clients.h"
+#include "tests/sim/net_internal.h"
 #include "tests/sim/scenario.h"
 
 enum { LEASE = 1000000, LOAD_MS = 90 * 1000 };
@@ -301,6 +304,97 @@ static void test_overtaking_grants(struct scenario_run *s)
     scenario_expect(s, counters.leases_expired > 0, "no lease expired");
 }
 
+/* ---- renewals at a follower ---- */
+
+enum { FORWARDED_TTL_S = 60, THIN_BYTES_PER_MS = 125 };
+
+/* Takes a lock, and returns a follower. */
+static uint32_t forwarding_start(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        sim_host_use_real_limits(scenario_host(s, i));
+        scenario_host(s, i)->lease_checkpoint_ms = 300 * 1000;
+    }
+    scenario_start(s);
+    scenario_advance(s, 1000 + prng_below(&s->rng, 1000));
+    uint32_t leader = scenario_leader(s);
+    lock_take(s, leader, LEASE, FORWARDED_TTL_S, "lock");
+    return scenario_other(s, leader, leader);
+}
+
+static void renewal_expect_within(struct scenario_run *s, struct scenario_op *op, uint64_t ms)
+{
+    renewal_expect(s, op, FORWARDED_TTL_S);
+    scenario_expect(s, op->ended_us - op->began_us <= ms * 1000, "the renewal took %lu us",
+                    (unsigned long)(op->ended_us - op->began_us));
+}
+
+/* Entries fill the link in one direction, or forwarded writes in the other. */
+static void test_full_link(struct scenario_run *s)
+{
+    static char value[16 << 10];
+    for (size_t i = 0; i + 1 < sizeof value; i++)
+        value[i] = (char)(1 + prng_below(&s->rng, 255));
+    uint32_t follower = forwarding_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t from = s->sim->options.seed % 2 ? leader : follower;
+    sim_net_link(&s->sim->net, from, leader + follower - from)->flow_bytes_per_ms =
+        THIN_BYTES_PER_MS;
+    for (int i = 0; i < 24; i++)
+        scenario_begin_put(s, from, "key", value);
+    scenario_advance(s, 200);
+    renewal_expect_within(s, renewal_begin(s, follower, LEASE), 200);
+    scenario_advance(s, 4000);
+}
+
+/* The follower's own connections stay up, so it cannot tell that the response is lost. */
+static void test_lost_response(struct scenario_run *s)
+{
+    uint32_t follower = forwarding_start(s);
+    uint32_t leader = scenario_leader(s);
+    sim_net_link(&s->sim->net, leader, follower)->base_us = 30 * 1000;
+    struct scenario_op *op = renewal_begin(s, follower, LEASE);
+    scenario_advance(s, 15);
+    for (struct list *at = s->sim->net.conns.next; at != &s->sim->net.conns; at = at->next) {
+        struct sim_sock *ends = LIST_ENTRY(at, struct sim_conn, link)->ends;
+        for (int i = 0; i < 2 && ends[0].host == leader && ends[1].host == follower; i++)
+            sim_sock_break(&ends[i], -ECONNRESET);
+    }
+    renewal_expect_within(s, op, 1000);
+}
+
+static void on_flood_renewed(struct lease_rpc *rpc, enum etcd_error error)
+{
+    rpc->result.found &= error == ETCD_OK;
+}
+
+/* All these requests at once would occupy the link for several election timeouts. */
+static void test_flood(struct scenario_run *s)
+{
+    enum { COUNT = 7 * LEASE_RPC_WINDOW };
+    static struct lease_rpc rpcs[COUNT];
+    uint32_t follower = forwarding_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint64_t term = scenario_term(s);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(scenario_host(s, scenario_other(s, leader, follower)));
+    sim_net_link(&s->sim->net, leader, follower)->bytes_per_ms = THIN_BYTES_PER_MS;
+    sim_net_link(&s->sim->net, follower, leader)->bytes_per_ms = THIN_BYTES_PER_MS;
+    struct sim_host *h = scenario_host(s, follower);
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    for (struct lease_rpc *rpc = rpcs; rpc < rpcs + COUNT; rpc++) {
+        *rpc = (struct lease_rpc){ .id = LEASE, .renews = true, .done = on_flood_renewed };
+        node_lease_rpc(sim_host_node(h), rpc);
+    }
+    sim_proc_enter(before);
+    scenario_advance(s, 8000);
+    scenario_expect(s, scenario_term(s) == term, "renewals caused an election");
+    for (int i = 0; i < COUNT; i++)
+        scenario_expect(s, rpcs[i].result.found, "renewal %d failed", i);
+    scenario_heal(s);
+}
+
 const struct scenario scenarios_of_leases[] = {
     { "lease-slow-load", "leases are renewed, and do not age, while a leader loads them",
       test_slow_load, .nodes = 3 },
@@ -314,5 +408,11 @@ const struct scenario scenarios_of_leases[] = {
       test_cold_revoke, .nodes = 1 },
     { "lease-overtaking-grants", "a lease granted during a background delete lasts for its TTL",
       test_overtaking_grants, .nodes = 3 },
+    { "lease-full-link", "a renewal overtakes entries and forwarded writes", test_full_link,
+      .nodes = 3 },
+    { "lease-lost-response", "a renewal is retransmitted after a one-way reset", test_lost_response,
+      .nodes = 3 },
+    { "lease-flood", "renewals do not crowd out heartbeats on a thin link", test_flood,
+      .nodes = 3 },
     { 0 },
 };
