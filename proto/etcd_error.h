@@ -132,11 +132,16 @@
     X(ETCD_E_PASSWORD_TOO_LONG, GRPC_UNKNOWN, "bcrypt: password length exceeds 72 bytes")         \
     X(ETCD_E_AUTH_TOO_LARGE, GRPC_INVALID_ARGUMENT,                                               \
       "etcdserver: the name, the user or the role is too large")                                  \
-    X(ETCD_E_TOO_MANY_LOGINS, GRPC_RESOURCE_EXHAUSTED,                                            \
+    X(ETCD_E_TOO_MANY_LOGINS, GRPC_UNAVAILABLE,                                                   \
       "etcdserver: too many failed logins; try again in a minute")                                \
     X(ETCD_E_BAD_MESSAGE, GRPC_INTERNAL, "grpc: error unmarshalling request")                     \
     X(ETCD_E_RESPONSE_TOO_LARGE, GRPC_RESOURCE_EXHAUSTED,                                         \
       "etcdserver: response is too large; use a limit to paginate")                               \
+    X(ETCD_E_BUSY, GRPC_UNAVAILABLE, "holdfast: too many requests; try again")                    \
+    X(ETCD_E_EVENTS_TOO_LARGE, GRPC_RESOURCE_EXHAUSTED,                                           \
+      "holdfast: the events of one revision are too large: raise --max-response-memory-bytes")    \
+    X(ETCD_E_NUL, GRPC_INVALID_ARGUMENT,                                                          \
+      "holdfast: names and passwords cannot contain a NUL byte")                                  \
     X(ETCD_E_UNKNOWN_SERVICE, GRPC_NOT_FOUND, "unknown service")
 
 #define ETCD_ENUM_ENTRY(name, code, text) name,

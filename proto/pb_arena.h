@@ -27,6 +27,10 @@ enum {
 bool pb_depth_is_within(const ProtobufCMessageDescriptor *descriptor, struct slice bytes,
                         uint32_t depth_max);
 
+/* Returns whether a string field of the outermost message contains a NUL, at which unpacking would
+ * truncate it. */
+bool pb_strings_have_nul(const ProtobufCMessageDescriptor *descriptor, struct slice bytes);
+
 enum pb_err {
     PB_OK,
     PB_E_MALFORMED, /* or nested too deeply */

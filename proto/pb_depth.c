@@ -97,3 +97,18 @@ bool pb_depth_is_within(const ProtobufCMessageDescriptor *descriptor, struct sli
         at = field.data;
     }
 }
+
+bool pb_strings_have_nul(const ProtobufCMessageDescriptor *descriptor, struct slice bytes)
+{
+    const uint8_t *at = bytes.data;
+    uint32_t number;
+    struct slice field;
+    while (bytes.size > 0 && field_take(&at, bytes.data + bytes.size, &number, &field)) {
+        const ProtobufCFieldDescriptor *known =
+            protobuf_c_message_descriptor_get_field(descriptor, number);
+        if (known && known->type == PROTOBUF_C_TYPE_STRING && field.size > 0 &&
+            memchr(field.data, '\0', field.size))
+            return true;
+    }
+    return false;
+}

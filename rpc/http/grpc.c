@@ -275,11 +275,11 @@ void grpc_call_throttle(struct grpc_call *call)
     conn_throttle(call->stream.session->conn);
 }
 
-void grpc_call_finish_busy(struct grpc_call *call, const char *text)
+void grpc_call_finish_busy(struct grpc_call *call, enum grpc_status status, const char *text)
 {
     call->server->counters.calls_busy++;
     grpc_call_throttle(call);
-    grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, text);
+    grpc_call_finish(call, status, text);
 }
 
 void grpc_call_cancel(struct grpc_call *call)

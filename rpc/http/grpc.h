@@ -306,8 +306,8 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_status status, const cha
 /* Stops reading from the call's connection until grpc_server_unthrottle, or for 500 ms. */
 void grpc_call_throttle(struct grpc_call *call);
 
-/* Ends the call with RESOURCE_EXHAUSTED and throttles its connection. Otherwise a client that
+/* Ends the call and throttles its connection. Otherwise a client that
  * keeps retrying would keep the server busy rejecting it. */
-void grpc_call_finish_busy(struct grpc_call *call, const char *text);
+void grpc_call_finish_busy(struct grpc_call *call, enum grpc_status status, const char *text);
 
 #endif

@@ -318,11 +318,12 @@ static void refuse_path(struct grpc_call *call)
 }
 
 /* Streams stay open indefinitely. If they could use up a connection's calls, its other requests
- * would all get REFUSED_STREAM, which clients retry without reporting an error. */
+ * would all get REFUSED_STREAM, which clients retry without reporting an error. Another
+ * member may have capacity for the stream (L2). */
 static void refuse_stream(struct grpc_call *call)
 {
     call->server->counters.calls_refused++;
-    grpc_call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED,
+    grpc_call_refuse(call, "200", GRPC_UNAVAILABLE,
                      "too many open streams: close some, or raise --max-open-calls");
 }
 

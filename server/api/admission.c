@@ -1,5 +1,6 @@
 #include "server/api/admission.h"
 
+#include "proto/pb_arena.h"
 #include "rpc.pb-c.h"
 #include "server/api/api.h"
 #include "server/api/caller.h"
@@ -33,11 +34,22 @@ enum etcd_error api_fence_check(const struct api_call *call)
     return call->checked_request && is_serializable(call->checked_request) ? ETCD_OK : ETCD_E_MOVED;
 }
 
+/* Whether the call is served from this member's state. */
+static bool accesses_keys(const struct api_method *method)
+{
+    return method->access == API_READS_KEYS || method->access == API_WRITES_KEYS;
+}
+
 /* Runs a request that has been authorised. */
 static void serve(struct api_call *call, const ProtobufCMessage *request)
 {
     if (call->api->options.audit && !api_audit_admits(call, request)) {
         api_call_abort(call, ETCD_E_NO_AUDIT);
+        return;
+    }
+    /* Requests for keys have no string fields. */
+    if (!accesses_keys(call->method) && pb_strings_have_nul(request->descriptor, call->message)) {
+        api_call_abort(call, ETCD_E_NUL);
         return;
     }
     if (!(call->method->traits & API_USES_QUOTA) || api_has_space(call, request))
@@ -147,12 +159,6 @@ static void confirm_denial(struct api_call *call, const ProtobufCMessage *reques
 }
 
 /* ---- the decision ---- */
-
-/* Whether the call is served from this member's state. */
-static bool accesses_keys(const struct api_method *method)
-{
-    return method->access == API_READS_KEYS || method->access == API_WRITES_KEYS;
-}
 
 void api_admit(struct api_call *call, const ProtobufCMessage *request)
 {

@@ -157,7 +157,7 @@ static bool is_denied(const struct api_method *method, enum grpc_status status,
 {
     if (is_login(method))
         return status != GRPC_OK && error != ETCD_E_AUTH_NOT_ENABLED;
-    if (status == GRPC_UNKNOWN && error != ETCD_OK) /* locks and elections hide the code */
+    if (error != ETCD_OK) /* locks, elections and interrupted streams hide the code */
         status = etcd_error_status(error);
     return status == GRPC_PERMISSION_DENIED || status == GRPC_UNAUTHENTICATED ||
            error == ETCD_E_USER_EMPTY;

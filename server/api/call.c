@@ -255,6 +255,13 @@ static void finish_fenced(struct api_call *call)
     grpc_call_finish(call->grpc, etcd_error_status(ETCD_E_MOVED), text.message);
 }
 
+static void finish_busy(struct api_call *call)
+{
+    enum etcd_error error =
+        call->method->traits & API_RETRIED ? ETCD_E_BUSY : ETCD_E_TOO_MANY_REQUESTS;
+    grpc_call_finish_busy(call->grpc, etcd_error_status(error), etcd_error_text(error));
+}
+
 void api_call_finish(struct api_call *call, enum etcd_error error)
 {
     /* Handlers report any failed allocation as an oversized request, but one that hit the budget
@@ -264,7 +271,7 @@ void api_call_finish(struct api_call *call, enum etcd_error error)
     call_release(call);
     call->audit.error = error;
     if (error == ETCD_E_TOO_MANY_REQUESTS)
-        grpc_call_finish_busy(call->grpc, etcd_error_text(error));
+        finish_busy(call);
     else if (error == ETCD_E_MOVED)
         finish_fenced(call);
     else
@@ -278,12 +285,27 @@ void api_call_abort(struct api_call *call, enum etcd_error error)
     api_call_finish(call, error);
 }
 
-void api_call_abort_unknown(struct api_call *call, const char *text)
+static void abort_as(struct api_call *call, enum grpc_status status, const char *text)
 {
     if (call->cancelled)
         call->cancelled(call->owner, call);
     call_release(call);
-    grpc_call_finish(call->grpc, GRPC_UNKNOWN, text);
+    grpc_call_finish(call->grpc, status, text);
+}
+
+void api_call_abort_unknown(struct api_call *call, const char *text)
+{
+    abort_as(call, GRPC_UNKNOWN, text);
+}
+
+void api_call_interrupt(struct api_call *call, enum etcd_error error)
+{
+    if (error == ETCD_E_INVALID_AUTH_TOKEN || error == ETCD_E_USER_EMPTY) {
+        call->audit.error = error;
+        abort_as(call, GRPC_UNAVAILABLE, etcd_error_text(error));
+    } else {
+        api_call_abort(call, error);
+    }
 }
 
 size_t api_call_waiting_bytes(const struct api_call *call)

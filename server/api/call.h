@@ -127,6 +127,10 @@ void api_call_finish(struct api_call *call, enum etcd_error error);
 /* Aborts a call that its handler has retained: runs on_cancel and sends the error. */
 void api_call_abort(struct api_call *call, enum etcd_error error);
 
+/* Like api_call_abort, for an established stream. An error that a new login would cure is sent as
+ * UNAVAILABLE, after which etcd's Go client logs in and resumes its watches (L2). */
+void api_call_interrupt(struct api_call *call, enum etcd_error error);
+
 /* Like api_call_abort with status UNKNOWN, for errors that have no code in etcd's handlers. */
 void api_call_abort_unknown(struct api_call *call, const char *text);
 

@@ -258,22 +258,55 @@ void caller_attribute(const struct api_call *call, struct request *request)
         call->user.size > 0 ? access_password_epoch(call->password_revision) : 0;
 }
 
-/* Returns false if no view is available to read the user (KV_E_BUSY); the client can retry. */
-bool caller_may_read(const struct api_call *call, const struct key_range *range, uint64_t *epoch)
+/* ---- open streams ---- */
+
+enum etcd_error caller_check_stream(struct api_call *call)
 {
-    struct users *users = users_of(call);
-    const struct auth_status *auth = users_auth(users);
     const struct user *user;
     if (caller_is_refused(call))
-        return false;
+        return node_auth_refusal(call->api->options.node);
+    if (!api_auth(call->api)->is_enabled || is_operator(call))
+        return ETCD_OK;
+    if (call->user.size > 0) {
+        if (login_state_of(call->api, call->user, call->password_revision, &user) != LOGIN_REVOKED)
+            return ETCD_OK;
+        return user->exists ? ETCD_E_INVALID_AUTH_TOKEN : ETCD_E_PERMISSION_DENIED;
+    }
+    if (!(call->method->traits & API_RETRIED))
+        return ETCD_OK;
+    /* The stream may be older than authentication. A client certificate lets it continue. */
+    if (token_of(call).size == 0)
+        caller_set_user(call);
+    return call->user.size > 0 ? ETCD_OK : ETCD_E_USER_EMPTY;
+}
+
+static enum etcd_error range_authorise(struct api_call *call, const struct key_range *range)
+{
+    const struct user *user;
+    enum etcd_error error = caller_check_stream(call);
+    if (error != ETCD_OK)
+        return error;
+    enum kv_err err = users_find(users_of(call), NULL, call->user, &user);
+    if (err != KV_OK)
+        return error_of(call->api, err);
+    if (access_login_revoked(call->password_revision, user)) /* if the first lookup failed */
+        return ETCD_E_INVALID_AUTH_TOKEN;
+    bool may_read = user->is_root || permissions_allow(user->permissions, PERMISSION_READ, range);
+    return may_read ? ETCD_OK : ETCD_E_PERMISSION_DENIED;
+}
+
+enum etcd_error caller_check_range(struct api_call *call, const struct key_range *range,
+                                   uint64_t *epoch)
+{
+    const struct auth_status *auth = users_auth(users_of(call));
+    if (caller_is_refused(call))
+        return node_auth_refusal(call->api->options.node);
     if (*epoch == auth_epoch(auth) || is_operator(call) || !auth->is_enabled)
-        return true;
-    if (users_find(users, NULL, call->user, &user) != KV_OK ||
-        access_login_revoked(call->password_revision, user) ||
-        !(user->is_root || permissions_allow(user->permissions, PERMISSION_READ, range)))
-        return false;
-    *epoch = auth_epoch(auth);
-    return true;
+        return ETCD_OK;
+    enum etcd_error error = range_authorise(call, range);
+    if (error == ETCD_OK)
+        *epoch = auth_epoch(auth);
+    return error;
 }
 
 /* ---- login validity ---- */

@@ -61,9 +61,15 @@ struct node_caller caller_identity(const struct api_call *call);
  * request must not outlive the call. */
 void caller_attribute(const struct api_call *call, struct request *request);
 
-/* Whether a stream may still read the range. Nearly free if users and roles have not changed since
- * *epoch, which is updated. */
-bool caller_may_read(const struct api_call *call, const struct key_range *range, uint64_t *epoch);
+/* Returns the error, if any, that must interrupt an open stream after users or roles have changed.
+ * A stream keeps its login when its token expires. */
+enum etcd_error caller_check_stream(struct api_call *call);
+
+/* Checks that a stream may still read the range. Any error other than ETCD_E_PERMISSION_DENIED must
+ * interrupt the stream. Nearly free if users and roles have not changed since *epoch, which is
+ * updated. */
+enum etcd_error caller_check_range(struct api_call *call, const struct key_range *range,
+                                   uint64_t *epoch);
 
 /* Whether the call's login is still valid: the user exists, and the password has not changed since
  * the token was issued. Returns true on the control socket and while authentication is disabled,

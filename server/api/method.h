@@ -31,6 +31,10 @@ enum api_trait {
     /* Needed to operate a cluster that must not serve clients, and harmless there. It is served
      * while the cluster is fenced, and by a suspended leader. */
     API_IGNORES_FENCE = 64,
+    /* A long-lived stream, or the login that precedes one. Overload must not end it for good (L2),
+     * so it gets ETCD_E_BUSY instead of ETCD_E_TOO_MANY_REQUESTS. The text differs too, because
+     * etcd's Go client derives the status of a failed login from any text that it knows. */
+    API_RETRIED = 128,
 };
 
 struct api_method {

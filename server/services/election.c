@@ -123,7 +123,14 @@ void service_election_leader(struct api_call *call, const ProtobufCMessage *requ
 
 static bool observe_first(void *owner, const ProtobufCMessage *result);
 
-/* Sends one LeaderResponse. Returns false if the call has ended. */
+static void observe_resume(void *owner, struct api_call *call)
+{
+    (void)call;
+    queue_read_first(owner, observe_first);
+}
+
+/* Sends one LeaderResponse. Returns false if the nested call has been closed instead. A client that
+ * lags skips to the newest value once it has read its queue. */
 static bool observe_send(struct queue_waiter *p, Etcdserverpb__ResponseHeader *header,
                          Mvccpb__KeyValue *kv)
 {
@@ -131,7 +138,12 @@ static bool observe_send(struct queue_waiter *p, Etcdserverpb__ResponseHeader *h
     response.header = header;
     response.kv = kv;
     struct api_call *call = p->nested.outer;
-    if (api_call_waiting_bytes(call) <= OBSERVE_BYTES_MAX && api_call_send(call, &response.base))
+    if (api_call_waiting_bytes(call) > OBSERVE_BYTES_MAX) {
+        nested_close(&p->nested);
+        api_call_on_drained(call, observe_resume);
+        return false;
+    }
+    if (api_call_send(call, &response.base))
         return true;
     api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
     return false;

@@ -37,6 +37,7 @@ struct sign_job {
 };
 
 static void login_begin(struct login *l);
+static void login_confirm(struct login *l);
 
 /* ---- simple tokens ---- */
 
@@ -200,6 +201,8 @@ static void on_verified(struct verifier_attempt *attempt, enum verifier_result r
     case VERIFIER_CORRECT:
         if (s->api.options.jwt)
             jwt_issue(l);
+        else if (api_auth(&s->api)->revision != l->auth_revision)
+            login_confirm(l); /* the password may have been set again, which would void the token */
         else
             simple_issue(l);
         break;
@@ -282,6 +285,12 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     conn_usage_charge_time(usage, io->ops->now_us(io) - began_us);
 }
 
+static void login_confirm(struct login *l)
+{
+    l->read = (struct read){ .done = on_confirmed, .may_overtake = read_needs_no_keys };
+    api_read(l->call, &l->read);
+}
+
 static void on_cancel(void *owner, struct api_call *call)
 {
     struct login *l = owner;
@@ -309,8 +318,6 @@ void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *re
     list_init(&l->link);
     l->call = call;
     l->credentials = (const Etcdserverpb__AuthenticateRequest *)request;
-    l->read.done = on_confirmed;
-    l->read.may_overtake = read_needs_no_keys;
     api_call_on_cancel(call, on_cancel, l);
-    api_read(call, &l->read);
+    login_confirm(l);
 }

@@ -2,7 +2,6 @@
 
 #include "proto/watch_response.h"
 #include "rpc/http/grpc_codec.h"
-#include "server/api/api.h"
 
 enum { SLICE_BYTES = 2 << 20 };
 
@@ -89,11 +88,4 @@ bool watch_send_continue(struct watch_partial *partial)
     grpc_call_commit(batch->call->grpc);
     batch->call = NULL;
     return true;
-}
-
-enum etcd_error watch_send_failure(const struct api *api)
-{
-    struct node *node = api->options.node;
-    return node_is_damaged(node) ? node_read_error(node, NULL, KV_E_CORRUPT)
-                                 : ETCD_E_TOO_MANY_REQUESTS;
 }

@@ -33,8 +33,4 @@ size_t watch_send(const struct watch_response *batch, struct watch_partial *part
 /* Writes one slice. Returns true once the responses are complete and queued. */
 bool watch_send_continue(struct watch_partial *partial);
 
-/* Returns the error that ends a stream whose events cannot be delivered. If this member is damaged,
- * the client should resume on another one. */
-enum etcd_error watch_send_failure(const struct api *api);
-
 #endif

@@ -10,7 +10,7 @@ import pytest
 from etcd3 import etcdrpc as pb
 from google.protobuf import descriptor_pb2
 
-from harness.auth import BAD_TOKEN, DENIED, EMPTY, FLAGS, READ, WRITE, User, create_users, permit
+from harness.auth import BAD_TOKEN, DENIED, EMPTY, FLAGS, LOG_IN_AGAIN, READ, WRITE, User, create_users, permit
 from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, run
 from harness.protobuf import bytes_field, read_fields
 from harness.reflection import file_of, reflect
@@ -156,8 +156,18 @@ def test_a_watch_is_closed_when_the_password_changes(root, secured):
                   pb.AuthUserChangePasswordRequest(name="eve", password="2"))
         with pytest.raises(grpc.RpcError) as ended:  # although the watch is idle
             next(stream)
-        assert (ended.value.code().name, ended.value.details()) == DENIED
+        assert (ended.value.code().name, ended.value.details()) == LOG_IN_AGAIN
         requests.put(None)
+
+
+def test_names_and_passwords_cannot_contain_a_nul(root):
+    for method, request in [
+        (root.auth.UserAdd, pb.AuthUserAddRequest(name="nul", password="\0secret")),
+        (root.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user="ann", role="ann\0x")),
+        (root.auth.Authenticate, pb.AuthenticateRequest(name="ann", password="ann's\0x")),
+    ]:
+        code, text = root.fails(method, request)
+        assert code == "INVALID_ARGUMENT" and "NUL" in text
 
 
 def test_lease_operations_need_permission_for_the_attached_keys(ann, root):
@@ -235,7 +245,7 @@ def test_passwords_cannot_be_guessed_quickly(secured, root):
             return attacker.auth.Authenticate.future(request, timeout=timeout_s)
         assert all("authentication failed" in guess(str(i), DEADLINE_S).details() for i in range(2, 12))
         guesses = [guess(str(i), 5) for i in range(12, 40)]
-        assert any("too many failed logins" in g.details() for g in guesses)
+        assert any("too many failed logins" in g.details() and g.code().name == "UNAVAILABLE" for g in guesses)
     with User(secured.nodes[0].endpoint, "ann", "ann's") as ann:
         ann.put(b"w")
 

@@ -51,7 +51,7 @@ def test_a_stream_over_the_limit_fails_and_other_requests_do_not():
                 stream = watch(rpc)
                 stack.callback(stream.cancel)
                 assert next(stream).created
-        assert refused.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
+        assert refused.value.code() == grpc.StatusCode.UNAVAILABLE
         assert "--max-open-calls" in refused.value.details()
         assert metric(node, "holdfast_calls_refused_total") == 1
         rpc.put(b"k", b"v")

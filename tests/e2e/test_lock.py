@@ -10,7 +10,7 @@ from harness.faults import Rpc
 from harness.locks import Service
 from harness.metrics import MB, anon_bytes, metric, skip_if_sanitized
 from harness.protobuf import bytes_field, number_field, read_fields
-from harness.rpc import DEADLINE_S, TIMED_OUT, Client, prefix_end
+from harness.rpc import DEADLINE_S, SMALL_WINDOW, TIMED_OUT, Client, prefix_end
 
 
 def value_of(key_value):
@@ -123,6 +123,18 @@ def test_a_member_shuts_down_with_an_open_observer(prefix):
         service.campaign(prefix, b"one", service.lease())
         assert value_of(dict(read_fields(next(seen)))[2]) == b"one"
         cluster.nodes[0].stop()
+
+
+def test_a_slow_observer_gets_the_newest_value(cluster, prefix):
+    with Client(cluster.nodes[0].endpoint, SMALL_WINDOW) as client:
+        client.put(prefix + b"/1", b"first")
+        seen = client.channel.unary_stream("/v3electionpb.Election/Observe")(
+            bytes_field(1, prefix), timeout=DEADLINE_S)
+        next(seen)
+        for value in bytes(MB), bytes(MB), bytes(MB), b"last":
+            client.put(prefix + b"/1", value)
+        assert any(value_of(dict(read_fields(response))[2]) == b"last" for response in seen)
+        seen.cancel()
 
 
 def test_idle_observers_keep_no_copy_of_the_value():

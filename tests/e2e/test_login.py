@@ -67,7 +67,7 @@ def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):
         flood(attacker, [("root", f"another guess {i}") for i in range(20)])
         with User(node.endpoint) as client, pytest.raises(grpc.RpcError) as refused:
             client.auth.Authenticate(pb.AuthenticateRequest(name="root", password="root's"), timeout=2)
-        assert refused.value.code().name in ("RESOURCE_EXHAUSTED", *TIMED_OUT)
+        assert refused.value.code().name in ("UNAVAILABLE", *TIMED_OUT)
         assert login_json(node, "127.0.0.1", "ann", "ann's") == 200
         assert login_json(node, "127.0.0.2", "root", "root's") == 200
 

@@ -8,7 +8,7 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from harness.auth import DENIED, FLAGS, READWRITE, User, create_users, permit
+from harness.auth import DENIED, FLAGS, LOG_IN_AGAIN, READWRITE, User, create_users, permit
 from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, run, wait_until
 from harness.http2 import attacker, field, fields, message
 from harness.metrics import MB, metric
@@ -124,7 +124,8 @@ def test_revoking_a_login_cancels_reads_and_idle_watches(member, end_login):
     assert error_of(call)[0] == "UNAUTHENTICATED"
     with pytest.raises(grpc.RpcError) as ended:
         next(watch)
-    assert (ended.value.code().name, ended.value.details()) == DENIED
+    assert (ended.value.code().name, ended.value.details()) == (
+        DENIED if end_login is Member.delete_user else LOG_IN_AGAIN)
     member.wait_for_jobs(0)
     wait_until(lambda: metric(member.node, "etcd_debugging_mvcc_watcher_total") == 0)
 

@@ -12,9 +12,10 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
+from harness.auth import DENIED, EMPTY, FLAGS, LOG_IN_AGAIN, User, create_users
 from harness.cluster import Cluster, wait_until
-from harness.metrics import metric
-from harness.rpc import DEADLINE_S, Client, Delete, Put, prefix_end, txn
+from harness.metrics import MB, metric
+from harness.rpc import DEADLINE_S, SMALL_WINDOW, Client, Delete, Put, prefix_end, txn
 
 PUT, DELETE = 0, 1
 NOPUT, NODELETE = 0, 1
@@ -41,6 +42,12 @@ class Stream:
 
     def next(self):
         return next(self.call)
+
+    def status(self):
+        """Expects the end of the stream."""
+        with pytest.raises(grpc.RpcError) as ended:
+            self.next()
+        return ended.value.code().name, ended.value.details()
 
     def try_create(self, newer=b"", **options):
         """Sends a create request, and returns the response."""
@@ -175,8 +182,7 @@ def test_slow_client_loses_nothing(client, stream, prefix):
 
 
 def test_requests_are_answered_while_a_large_event_is_queued(cluster, client, prefix):
-    """The event cannot leave the member, because this client's window stays small until it reads."""
-    with Client(cluster.nodes[0].endpoint, [("grpc.http2.bdp_probe", 0)]) as slow, Stream(slow) as stream:
+    with Client(cluster.nodes[0].endpoint, SMALL_WINDOW) as slow, Stream(slow) as stream:
         client.put(prefix, bytes(1 << 20))
         revision = slow.put(prefix, bytes(1 << 20)).header.revision
         events = metric(cluster.nodes[0], "etcd_debugging_mvcc_events_total")
@@ -364,3 +370,53 @@ def test_more_matches_than_a_live_batch_holds():
                 client.delete(b"k", range_end=b"l")
                 client.put(b"k")
                 assert [event[1] for event in watcher.events(keys + 1)] == names + [b"k"]
+
+
+def test_a_watch_can_resume_after_response_memory_ran_out():
+    with Cluster(1, [f"--max-response-memory-bytes={64 * MB}"]) as cluster:
+        node = cluster.start().nodes[0]
+        options = [*SMALL_WINDOW, ("grpc.max_receive_message_length", -1)]
+        with Client(node.endpoint, options) as client, Stream(client) as first, Stream(client) as second:
+            second.create(key=b"other")
+            for i in range(30):
+                client.put(b"k%d" % i, bytes(MB))
+            watch = dict(key=b"k", range_end=b"l", prev_kv=True,
+                         start_revision=client.delete(b"k", range_end=b"l").header.revision)
+            first.create(**watch)
+            wait_until(lambda: metric(node, "holdfast_response_bytes") >= 30 * MB)
+            first.cancel(0)  # its response must not double the buffer
+            second.create(**watch)
+            assert second.status() == ("UNAVAILABLE", "holdfast: too many requests; try again")
+            assert first.events(30) and first.next().canceled
+            first.create(**watch)
+            assert first.events(30)
+
+
+def test_enabling_authentication_interrupts_watches():
+    with Cluster(1, FLAGS) as cluster, Client(cluster.start().endpoints) as client, Stream(client) as stream:
+        stream.create(key=b"both")
+        create_users(cluster.endpoints).channel.close()
+        assert stream.status() == ("UNAVAILABLE", EMPTY[1])
+
+
+def test_a_watch_is_retried_if_the_member_does_not_know_the_token_key_yet():
+    """A cluster without a login stands in for a member that has not applied the first one."""
+    with Cluster(1, FLAGS) as ahead, Cluster(1, FLAGS) as behind:
+        create_users(ahead.start().endpoints).channel.close()
+        with User(ahead.endpoints, "ann", "ann's") as ann, create_users(behind.start().endpoints) as client, \
+                Stream(client, ann.metadata) as stream:
+            stream.requests.put(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"r")))
+            assert stream.status() == LOG_IN_AGAIN
+
+
+def test_a_stream_keeps_its_login_when_its_token_is_outdated():
+    jwt = "jwt,sign-method=RS256,priv-key=tests/fixtures/jwt/rsa.pem,ttl=10m"
+    with Cluster(1, [*FLAGS, "--auth-token", jwt]) as cluster:
+        create_users(cluster.start().endpoints).channel.close()
+        with User(cluster.endpoints, "root", "root's") as root, User(cluster.endpoints, "ann", "ann's") as ann, \
+                Stream(ann, ann.metadata) as stream:
+            stream.create(key=b"r1")
+            root.call(root.auth.RoleAdd, pb.AuthRoleAddRequest(name="new"))
+            assert "revision of auth store is old" in ann.watch_reason(key=b"r2")
+            stream.create(key=b"r2")
+            assert DENIED[1] in stream.try_create(key=b"w").cancel_reason

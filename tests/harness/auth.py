@@ -12,6 +12,7 @@ FLAGS = ["--bcrypt-cost", "4"]
 EMPTY = ("INVALID_ARGUMENT", "etcdserver: user name is empty")
 DENIED = ("PERMISSION_DENIED", "etcdserver: permission denied")
 BAD_TOKEN = ("UNAUTHENTICATED", "etcdserver: invalid auth token")
+LOG_IN_AGAIN = ("UNAVAILABLE", BAD_TOKEN[1])
 READ, WRITE, READWRITE = 0, 1, 2
 
 

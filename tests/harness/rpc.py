@@ -7,6 +7,7 @@ from harness.cluster import WAIT_S
 
 DEADLINE_S = WAIT_S  # for a response that must arrive
 TIMED_OUT = ("DEADLINE_EXCEEDED", "UNAVAILABLE")  # the client or the member may notice a deadline first
+SMALL_WINDOW = [("grpc.http2.bdp_probe", 0)]  # channel options: responses stay on the member until they are read
 Range, Put, Delete = pb.RangeRequest, pb.PutRequest, pb.DeleteRangeRequest
 Txn, Compaction, Compare, Op = pb.TxnRequest, pb.CompactionRequest, pb.Compare, pb.RequestOp
 METHODS = {Range: "Range", Put: "Put", Delete: "DeleteRange", Txn: "Txn", Compaction: "Compact"}

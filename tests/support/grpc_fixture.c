@@ -236,7 +236,7 @@ static void on_busy(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner;
     (void)message;
-    grpc_call_finish_busy(call, "busy");
+    grpc_call_finish_busy(call, GRPC_RESOURCE_EXHAUSTED, "busy");
 }
 
 static void on_more(void *owner, struct grpc_call *call, struct slice message)
