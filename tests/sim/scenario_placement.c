@@ -453,6 +453,36 @@ static void test_loss_everywhere(struct scenario_run *s)
     scenario_expect(s, scenario_term(s) == term, "loss on all links caused an election");
 }
 
+/* Simulated loss costs one retransmission. This adds TCP's backoff after repeated losses. */
+static void back_off_for(struct scenario_run *s, uint32_t from, uint32_t to, uint64_t for_ms)
+{
+    for (uint64_t ms = 0; ms < for_ms; ms += 2000) {
+        sim_net_link(&s->sim->net, from, to)->clogged_until_us = s->sim->now_us + 800 * MS;
+        scenario_advance(s, 2000);
+    }
+}
+
+/* Under heavy loss, each of the follower's links falls silent for seconds at a time. Only one that
+ * stays broken is a reason to move. */
+static void test_lossy_follower(struct scenario_run *s)
+{
+    uint32_t leader = start(s);
+    uint32_t lossy = scenario_other(s, leader, leader);
+    uint32_t third = scenario_other(s, leader, lossy);
+    uint64_t term = scenario_term(s);
+    set_gray(s, lossy, GRAY_LOSS, true);
+    for (uint32_t i = 0; i < 3; i++) {
+        back_off_for(s, third, lossy, 6000);
+        cut(s, leader, lossy);
+        back_off_for(s, third, lossy, 8000);
+        scenario_unblock_all(s);
+    }
+    scenario_expect(s, scenario_term(s) == term, "a lossy follower moved the leader");
+    cut(s, leader, lossy);
+    back_off_for(s, third, lossy, 130000);
+    scenario_expect(s, scenario_leader(s) != leader, "a leader with a broken link stayed");
+}
+
 static void test_brief_faults(struct scenario_run *s)
 {
     uint32_t leader = start(s);
@@ -569,6 +599,7 @@ const struct scenario scenarios_of_placement[] = {
     { "same-fault-everywhere", "a fault of all members moves nothing", test_same_fault_everywhere,
       .nodes = 3 },
     { "loss-everywhere", "nor does packet loss on all links", test_loss_everywhere, .nodes = 3 },
+    { "lossy-follower", "nor does packet loss at one follower", test_lossy_follower, .nodes = 3 },
     { "brief-faults", "freezes and short faults of the leader move nothing", test_brief_faults,
       .nodes = 3 },
     { "overloaded-links", "links that the leader's appends fill move nothing", test_overload,
