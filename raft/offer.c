@@ -13,6 +13,11 @@
 #include "base/number.h"
 #include "raft/raft_internal.h"
 
+enum {
+    BACKLOG_MS = 250,             /* enough for a steady load between continents */
+    BACKLOG_BYTES_MIN = 64 << 10, /* for a link that has been idle */
+};
+
 void raft_set_distant(struct raft *r, uint64_t member, bool is_distant)
 {
     struct raft_progress *p = raft_member(r, member);
@@ -35,6 +40,30 @@ static bool may_offer(const struct raft *r, const struct raft_progress *p)
            !raft_witness_half(r) && p->repairing == 0 && !p->is_damaged;
 }
 
+static uint64_t acked_in(const struct raft_progress *p, uint64_t second)
+{
+    uint64_t age = p->acked_second - second;
+    return age < 2 ? p->acked_bytes[age] : 0;
+}
+
+void raft_offer_on_acked(const struct raft *r, struct raft_progress *p, uint64_t bytes)
+{
+    uint64_t second = r->now_ms / 1000;
+    p->acked_bytes[1] = acked_in(p, second - 1);
+    p->acked_bytes[0] = acked_in(p, second) + bytes;
+    p->acked_second = second;
+}
+
+/* Whether the link has lately carried enough to deliver the offered entries within BACKLOG_MS.
+ * Pings would show a bulk load only after seconds' worth of it had been offered. */
+static bool arrives_soon(const struct raft *r, const struct raft_progress *p, uint64_t offer)
+{
+    uint64_t second = r->now_ms / 1000;
+    uint64_t bytes_per_s = max_u64(acked_in(p, second), acked_in(p, second - 1));
+    uint64_t bytes = max_u64(p->inflight_bytes, raft_log_bytes(&r->log, r->log.commit, offer));
+    return bytes <= BACKLOG_BYTES_MIN + bytes_per_s * BACKLOG_MS / 1000;
+}
+
 uint64_t raft_offer_for(const struct raft *r, const struct raft_progress *p, uint64_t sent_index)
 {
     /* An offer cannot be withdrawn, and reads wait until it is committed. */
@@ -46,7 +75,7 @@ uint64_t raft_offer_for(const struct raft *r, const struct raft_progress *p, uin
     for (uint32_t i = 0; i < r->member_count; i++)
         values[i] = &r->members[i] == p ? sent_index : raft_progress_quorum_index(&r->members[i]);
     uint64_t offer = raft_quorum_value(r, values);
-    return offer > r->log.commit ? offer : 0;
+    return offer > r->log.commit && arrives_soon(r, p, offer) ? offer : 0;
 }
 
 /* An entry of this term cannot be durable before the term is (I2). */

@@ -88,6 +88,7 @@ void raft_progress_reset(struct raft *r, struct raft_progress *p, uint64_t next)
     p->append_ms = r->now_ms;
     p->commit_sent = 0;
     p->offer_sent = 0;
+    p->acked_second = p->acked_bytes[0] = p->acked_bytes[1] = 0;
     p->read_index = 0;
     p->heard = false;
     p->heard_ms = 0;
@@ -187,6 +188,8 @@ void raft_inflights_add(const struct raft *r, struct raft_progress *p,
 void raft_inflights_free(const struct raft *r, struct raft_progress *p, uint64_t match)
 {
     while (p->inflight_count > 0 && p->inflights[p->inflight_head].last_index <= match) {
+        if (p->is_distant)
+            raft_offer_on_acked(r, p, p->inflights[p->inflight_head].bytes);
         p->inflight_bytes -= p->inflights[p->inflight_head].bytes;
         p->inflight_head = (p->inflight_head + 1) % r->options.inflight_max;
         p->inflight_count--;

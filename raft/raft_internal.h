@@ -45,12 +45,14 @@ struct raft_progress {
     bool probe_sent;
     struct raft_inflight probe; /* the last probe; empty if it ends at next - 1 */
     bool gap_check_due;         /* send an empty append at next - 1 to detect a lost one */
-    uint64_t retry_ms;    /* after window_full: paused until then, or until it reports space */
-    uint64_t append_ms;   /* last append that expects a response, or last response */
-    uint64_t commit_sent; /* the highest commit index that was sent to the member */
-    uint64_t offer_sent;  /* the last commit offer */
-    uint64_t read_index;  /* of its last read */
-    bool is_distant;      /* raft_set_distant */
+    uint64_t retry_ms;       /* after window_full: paused until then, or until it reports space */
+    uint64_t append_ms;      /* last append that expects a response, or last response */
+    uint64_t commit_sent;    /* the highest commit index that was sent to the member */
+    uint64_t offer_sent;     /* the last commit offer */
+    uint64_t read_index;     /* of its last read */
+    bool is_distant;         /* raft_set_distant */
+    uint64_t acked_second;   /* in which a distant member last acknowledged entries */
+    uint64_t acked_bytes[2]; /* in that second, and in the one before */
 
     bool heard; /* heard from in this term, at heard_ms */
     uint64_t heard_ms;
@@ -279,6 +281,7 @@ void raft_replicate(struct raft *r);
 /* offer.c */
 /* Returns the offer for a member that has been sent the log up to sent_index, or 0. */
 uint64_t raft_offer_for(const struct raft *r, const struct raft_progress *p, uint64_t sent_index);
+void raft_offer_on_acked(const struct raft *r, struct raft_progress *p, uint64_t bytes);
 void raft_offer_accept(struct raft *r); /* after each event on a member that does not lead */
 
 /* heartbeat.c */

@@ -308,6 +308,39 @@ static void test_stuck_offer(struct scenario_run *s)
     scenario_await(s, put);
 }
 
+static struct scenario_op *large_put_begin(struct scenario_run *s, uint32_t node)
+{
+    static char value[16 << 10];
+    for (size_t i = 0; i + 1 < sizeof value; i++)
+        value[i] = (char)(1 + prng_below(&s->rng, 255));
+    return scenario_begin_put(s, node, "bulk", value);
+}
+
+/* A steady load is offered while the links keep up with it, but not a burst that fills them. */
+static void test_bulk_load(struct scenario_run *s)
+{
+    enum { RTT_US = 200 * MS };
+    uint32_t leader = start(s, RTT_US);
+    uint32_t writer = scenario_other(s, leader, leader);
+    struct scenario_op *op = NULL;
+    for (int i = 0; i < 100; i++) {
+        op = large_put_begin(s, writer);
+        scenario_advance(s, 25);
+    }
+    scenario_expect(s, scenario_await(s, op)->is_ok && op->ended_us - op->began_us < RTT_US * 3 / 2,
+                    "a steady load took two round trips");
+    scenario_advance(s, MEASURED_MS);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        sim_net_link(&s->sim->net, leader, i)->flow_bytes_per_ms = 100;
+    for (int i = 0; i < 24; i++)
+        op = large_put_begin(s, leader);
+    while (!op->is_done && !scenario_has_failed(s)) {
+        uint64_t began_us = s->sim->now_us;
+        scenario_get(s, leader, "key");
+        scenario_expect(s, s->sim->now_us - began_us < 6 * RTT_US, "a read waited for the load");
+    }
+}
+
 const struct scenario scenarios_of_round_trips[] = {
     { "round-trip", "every request takes one round trip in 1+1+1", test_sites, .nodes = 3 },
     { "round-trip-5", "the same in 2+2+1, wherever the first leader is", test_sites, .nodes = 5 },
@@ -317,6 +350,7 @@ const struct scenario scenarios_of_round_trips[] = {
       .nodes = 3 },
     { "offer-stuck", "an offer that cannot commit blocks no leader RPC", test_stuck_offer,
       .nodes = 3 },
+    { "offer-bulk", "reads at the leader do not wait for a bulk load", test_bulk_load, .nodes = 3 },
     { "offer-auth", "leader RPCs see the permissions that a follower committed", test_early_auth,
       .nodes = 3 },
     { "offer-unsynced", "an offer needs the disks of both members", test_unsynced, .nodes = 3 },
