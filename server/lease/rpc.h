@@ -52,6 +52,12 @@ struct lease_rpc {
  * caller must charge it to its client until then. */
 void node_lease_rpc(struct node *node, struct lease_rpc *rpc);
 
+struct lease_rpc_stats {
+    uint64_t in_transit; /* at most LEASE_RPC_WINDOW */
+    uint64_t overdue;    /* how often a request had to be retransmitted */
+};
+struct lease_rpc_stats node_lease_rpc_stats(const struct node *node);
+
 extern const struct node_module node_lease_rpc_module;
 
 #endif

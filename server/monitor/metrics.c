@@ -12,6 +12,7 @@
 #include "server/cluster/forming.h"
 #include "server/cluster/measure.h"
 #include "server/cluster/spare.h"
+#include "server/lease/rpc.h"
 #include "server/monitor/endpoints.h"
 #include "server/monitor/libraries.h"
 #include "server/monitor/metrics_internal.h"
@@ -41,6 +42,7 @@ struct values {
     uint64_t alarm_nospace;
     uint64_t alarm_moved;
     uint64_t state_differs;
+    struct lease_rpc_stats lease_rpcs;
     uint64_t alarm_corrupt;
     uint64_t disk_us;
     enum placement_cause degradation;
@@ -125,6 +127,12 @@ static void read_measurements(struct values *v, const struct node *node)
         v->disk_us = matrix.members[i].disk_us;
         v->degradation = placement_degradation(&matrix, i);
     }
+}
+
+static void read_peers(struct values *v, const struct node *node)
+{
+    v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;
+    v->lease_rpcs = node_lease_rpc_stats(node);
 }
 
 static void read_standby(struct values *v, const struct standby *standby)
@@ -218,7 +226,7 @@ static void read_values(const struct monitor *p, struct values *v)
     v->is_suspended = node_suspension(node) != NULL;
     v->is_learner = self && (self->roles & RAFT_LEARNER);
     v->is_spare = p->joins_as_spare && node_is_blank(node) && node_blank_only_joins(node);
-    v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;
+    read_peers(v, node);
     if (p->disk_free_bytes && *p->disk_free_bytes >= 0) /* 0 stands for unknown */
         v->disk_free_bytes = *p->disk_free_bytes > 0 ? (uint64_t)*p->disk_free_bytes : 1;
     v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
@@ -324,6 +332,10 @@ static const struct metric metrics[] = {
       "Number of journal writes." },
     { "holdfast_journal_segments", GAUGE, AT(node.journal_segments),
       "Number of journal segments in use." },
+    { "holdfast_lease_requests_in_transit", GAUGE, AT(lease_rpcs.in_transit),
+      "Number of renewals and TTL queries in transit to the leader and back; at most 1024." },
+    { "holdfast_lease_retransmissions_total", COUNTER, AT(lease_rpcs.overdue),
+      "Number of times that a renewal or TTL query was due to be sent to the leader again." },
     { "holdfast_memtable_bytes", GAUGE, AT(memtable_bytes),
       "Bytes in memtables, not yet flushed." },
     { "holdfast_state_differs", GAUGE, AT(state_differs),

@@ -306,14 +306,14 @@ static void test_overtaking_grants(struct scenario_run *s)
 
 /* ---- renewals at a follower ---- */
 
-enum { FORWARDED_TTL_S = 60, THIN_BYTES_PER_MS = 125 };
+enum { FORWARDED_TTL_S = 60, CHECKPOINT_MS = 10 * 1000, THIN_BYTES_PER_MS = 150 };
 
 /* Takes a lock, and returns a follower. */
 static uint32_t forwarding_start(struct scenario_run *s)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         sim_host_use_real_limits(scenario_host(s, i));
-        scenario_host(s, i)->lease_checkpoint_ms = 300 * 1000;
+        scenario_host(s, i)->lease_checkpoint_ms = CHECKPOINT_MS;
     }
     scenario_start(s);
     scenario_advance(s, 1000 + prng_below(&s->rng, 1000));
@@ -368,8 +368,9 @@ static void on_flood_renewed(struct lease_rpc *rpc, enum etcd_error error)
     rpc->result.found &= error == ETCD_OK;
 }
 
-/* All these requests at once would occupy the link for several election timeouts. */
-static void test_flood(struct scenario_run *s)
+/* All these requests at once would occupy the link for several election timeouts. So would
+ * their responses, after they have waited `held_ms` for the leader to clear a checkpoint. */
+static void flood(struct scenario_run *s, uint64_t held_ms)
 {
     enum { COUNT = 7 * LEASE_RPC_WINDOW };
     static struct lease_rpc rpcs[COUNT];
@@ -379,8 +380,10 @@ static void test_flood(struct scenario_run *s)
     if (scenario_has_failed(s))
         return;
     sim_host_kill(scenario_host(s, scenario_other(s, leader, follower)));
-    sim_net_link(&s->sim->net, leader, follower)->bytes_per_ms = THIN_BYTES_PER_MS;
-    sim_net_link(&s->sim->net, follower, leader)->bytes_per_ms = THIN_BYTES_PER_MS;
+    if (held_ms > 0) {
+        scenario_advance(s, CHECKPOINT_MS + 1000);
+        scenario_stall_disk(s, follower, held_ms + 10);
+    }
     struct sim_host *h = scenario_host(s, follower);
     struct sim_proc *before = sim_proc_enter(h->proc);
     for (struct lease_rpc *rpc = rpcs; rpc < rpcs + COUNT; rpc++) {
@@ -388,11 +391,24 @@ static void test_flood(struct scenario_run *s)
         node_lease_rpc(sim_host_node(h), rpc);
     }
     sim_proc_enter(before);
+    scenario_advance(s, held_ms);
+    sim_net_link(&s->sim->net, leader, follower)->bytes_per_ms = THIN_BYTES_PER_MS;
+    sim_net_link(&s->sim->net, follower, leader)->bytes_per_ms = THIN_BYTES_PER_MS;
     scenario_advance(s, 8000);
     scenario_expect(s, scenario_term(s) == term, "renewals caused an election");
     for (int i = 0; i < COUNT; i++)
         scenario_expect(s, rpcs[i].result.found, "renewal %d failed", i);
     scenario_heal(s);
+}
+
+static void test_flood(struct scenario_run *s)
+{
+    flood(s, 0);
+}
+
+static void test_held_flood(struct scenario_run *s)
+{
+    flood(s, 2000);
 }
 
 const struct scenario scenarios_of_leases[] = {
@@ -414,5 +430,6 @@ const struct scenario scenarios_of_leases[] = {
       .nodes = 3 },
     { "lease-flood", "renewals do not crowd out heartbeats on a thin link", test_flood,
       .nodes = 3 },
+    { "lease-held-flood", "nor do they after waiting at the leader", test_held_flood, .nodes = 3 },
     { 0 },
 };
