@@ -46,7 +46,7 @@ def test_a_forced_member_replays_the_archive_once_it_can_decrypt_it(survivor, ba
     assert "add the recovery key" in survivor.log and "without --backup-repository" in survivor.log
 
     replace_flag(survivor, "--backup-keys", backup.all_keys())
-    survivor.start().wait_for("this member is now the only member").wait_ready()
+    survivor.start().wait_for("this member is now the only member").wait_for("restart clients").wait_ready()
     assert get(survivor, "late") == "acknowledged"
     reply = json.loads(holdfastctl(survivor.endpoint, "get", "late", "-w", "json").stdout)
     assert reply["header"]["revision"] == reply["kvs"][0]["mod_revision"] + BUMP

@@ -29,6 +29,7 @@ def test_a_cluster_that_lost_all_members_is_restored(archived, repository):
         output = restore_member(node, repository)
         assert f"Restored  revision {revision} of " in output
         assert f"The cluster starts at revision {revision + BUMP}\n" in output
+        assert "restart clients" in output
         supersede(node, pathlib.Path(repository[7:]))
     archived.start()
     assert keys_of(archived.endpoints) == keys

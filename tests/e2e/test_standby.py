@@ -307,6 +307,7 @@ def test_only_one_of_two_concurrent_promotions_wins(archived, standby, other):
     output = promote(standby, other)
     winner, loser = (standby, other) if "Promotion complete" in output[0] else (other, standby)
     assert "Promotion complete" in output[winner is other]
+    assert "restart clients" in output[winner is other]
     assert f"timeline 2 (promotion by {winner.name}, {winner.peer_url}, " in output[winner is standby]
     holdfastctl(winner.endpoint, "put", "key001", "new")
     wait_until(lambda: has_value(loser, "key001", "new"), "the new cluster is not followed")

@@ -10,6 +10,7 @@
 #include "backup/restore/recovery.h"
 #include "backup/restore/snapshot_restore.h"
 #include "rpc/loop/loop.h"
+#include "state/lifecycle/notice.h"
 #include "tools/ctl/backup/new_member.h"
 #include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/backup/services.h"
@@ -141,6 +142,7 @@ static bool directory_restore(struct source *s, const struct plan *plan,
         source_fence_warn(s);
     result_print(s, data_dir, &result);
     succession_print(s, result.cluster_id);
+    fprintf(ctl->out, "Clients   Once it serves, %s\n", notice_restart_clients);
     return new_member_start(ctl, ret_error);
 }
 

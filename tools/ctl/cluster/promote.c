@@ -1,6 +1,7 @@
 /* standby promote: fails over to a standby. */
 #include <inttypes.h>
 
+#include "state/lifecycle/notice.h"
 #include "state/machine/succession.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/region.h"
@@ -67,6 +68,8 @@ static bool outcome_report(const struct ctl *ctl, struct promotion *p)
     output_int(ctl->result, "revision", p->last.revision);
     output_time(ctl->result, "time", p->last.wall_ms);
     puts("Promotion complete. Point clients at the new endpoints.");
+    if (!keeps)
+        printf("Then %s.\n", notice_restart_clients);
     fflush(stdout);
     return true;
 }

@@ -6,6 +6,7 @@
 #include "backup/restore/trust.h"
 #include "rpc/loop/loop.h"
 #include "server/daemon/data_dir_info.h"
+#include "state/lifecycle/notice.h"
 #include "storage/disk/operator_keys.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/output.h"
@@ -204,6 +205,7 @@ static void print_steps(struct output *o, const struct data_dir_info *best, bool
         best->dir, best->dir, best->dir,
         needs_key ? "   For this one start, add the recovery key to the file in --backup-keys.\n"
                   : "");
+    output_line(o, "5. Then %s.\n", notice_restart_clients);
 }
 
 /* A quorum has every entry that its cluster committed, unless the directories are old copies or the

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "rpc/loop/loop.h"
+#include "state/lifecycle/notice.h"
 #include "storage/disk/layout.h"
 #include "tools/ctl/backup/new_member.h"
 #include "tools/ctl/cli/progress.h"
@@ -132,6 +133,7 @@ static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
           "number.\n"
           "To keep those writes, use `holdfastctl restore --repository URL` instead.\n",
           ctl->out);
+    fprintf(ctl->out, "Once the cluster serves, %s.\n", notice_restart_clients);
     new_member_output(ctl->result, data_dir, result.member_id, result.cluster_id);
     output_int(ctl->result, "start_revision", result.revision);
     return CTL_EXIT_SUCCESS;
