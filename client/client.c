@@ -16,8 +16,7 @@ enum { BACKOFF_MS_MIN = 10, BACKOFF_MS_MAX = 250 };
 struct endpoint {
     char given[CLIENT_ENDPOINT_BYTES_MAX];
     char text[CLIENT_ENDPOINT_BYTES_MAX]; /* host and port, each NUL-terminated */
-    struct client_h2_target target;
-    bool has_failed; /* in this round */
+    struct client_host host;
 };
 
 struct client {
@@ -29,6 +28,7 @@ struct client {
     uint32_t backoff_ms;  /* pause before the next round over the endpoints */
     size_t round;         /* how often all endpoints have failed during this call */
     bool was_rejected;
+    bool has_cert;
     const char *user; /* NULL: none; borrowed, like the password */
     const char *password;
     char *token; /* owned; NULL: no token */
@@ -92,8 +92,8 @@ static bool host_split(struct endpoint *e, char *rest)
     } else if (strchr(rest, ':') != NULL) {
         return false;
     }
-    e->target.host = rest[0] != '\0' ? rest : "localhost";
-    e->target.port = colon + 1;
+    e->host.target.host = rest[0] != '\0' ? rest : "localhost";
+    e->host.target.port = colon + 1;
     return true;
 }
 
@@ -111,6 +111,7 @@ static bool tls_ready(struct client *c, struct client_error *ret_error)
         .http_alpn = true,
     };
     struct error error = { 0 };
+    c->has_cert = is_given(tls->cert_file);
     if (is_given(tls->cert_file) != is_given(tls->key_file))
         status_set(ret_error, GRPC_INVALID_ARGUMENT, "certificate and key must be given together",
                    "");
@@ -138,7 +139,7 @@ static bool endpoint_init(struct client *c, struct endpoint *e, const char *give
     }
     bool is_tls, is_unix;
     scheme_strip(&rest, &c->options.tls, &is_tls, &is_unix);
-    e->target.host = rest;
+    e->host.target.host = rest;
     if (is_unix ? rest[0] == '\0' : !host_split(e, rest)) {
         status_set(ret_error, GRPC_INVALID_ARGUMENT,
                    "an endpoint must be host:port or http://host:port, not ", given);
@@ -146,7 +147,7 @@ static bool endpoint_init(struct client *c, struct endpoint *e, const char *give
     }
     if (is_tls && !tls_ready(c, ret_error))
         return false;
-    e->target.filter = is_tls ? tls_filter(c->tls) : NULL;
+    e->host.target.filter = is_tls ? tls_filter(c->tls) : NULL;
     return true;
 }
 
@@ -217,39 +218,68 @@ static void client_disconnect(struct client *c)
 
 void client_skip_endpoint(struct client *c)
 {
+    struct client_host *host = &c->endpoints[c->current].host;
     client_disconnect(c);
+    host->current = client_host_next_member(host);
     c->current = (c->current + 1) % c->options.endpoint_count;
+}
+
+bool client_can_fail_over(const struct client *c)
+{
+    const struct client_host *host = &c->endpoints[0].host;
+    return c->options.endpoint_count > 1 ||
+           (!c->options.tries_once && client_host_next_member(host) != host->current);
+}
+
+/* OpenSSL's words for a certificate that either side did not accept, and ours for plaintext. */
+static bool is_tls_rejection(const struct client_error *error)
+{
+    static const char *const words[] = { "certificate", "unknown ca", " mismatch", "requires TLS" };
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+        if (error->code == GRPC_UNAVAILABLE && strstr(error->message, words[i]))
+            return true;
+    return false;
 }
 
 struct dial {
     struct client *client;
-    size_t endpoints[CLIENT_ENDPOINT_COUNT_MAX]; /* for each target */
+    size_t endpoints[CLIENT_ENDPOINT_COUNT_MAX]; /* for each host */
     const uint64_t *deadline_ms;
+    bool detects_rejection;
     bool has_error;
     struct client_error *error;
 };
 
-static void on_dial_failure(void *owner, size_t target, const struct client_error *error)
+static void on_dial_failure(void *owner, size_t host, const struct client_error *error)
 {
     struct dial *dial = owner;
     struct client *c = dial->client;
     if (dial->has_error && clock_now_ms() >= *dial->deadline_ms)
         return; /* an attempt that was cut short must not hide the earlier cause */
     dial->has_error = true;
-    c->current = dial->endpoints[target];
-    c->endpoints[c->current].has_failed = true;
-    *dial->error = *error;
+    c->current = dial->endpoints[host];
     client_trace(c, "cannot connect", error->message);
+    if (dial->detects_rejection) {
+        if (c->was_rejected)
+            return; /* nor must a member that is down hide a rejection */
+        c->was_rejected = is_tls_rejection(error);
+    }
+    *dial->error = *error;
 }
 
 /* Only endpoints that have not failed in this round take part. Otherwise a nearby member without a
  * leader would always win against a distant one that is healthy. */
-static bool client_connect(struct client *c, uint64_t *deadline_ms, struct client_error *ret_error)
+static bool client_connect(struct client *c, bool detects_rejection, uint64_t *deadline_ms,
+                           struct client_error *ret_error)
 {
     if (c->h2 != NULL && client_h2_is_usable(c->h2))
         return true;
     client_disconnect(c);
-    struct dial dial = { .client = c, .deadline_ms = deadline_ms, .error = ret_error };
+    tls_refresh(c->tls);
+    struct dial dial = { .client = c,
+                         .detects_rejection = detects_rejection,
+                         .deadline_ms = deadline_ms,
+                         .error = ret_error };
     struct client_dial_options options = {
         .timeout_ms = c->options.dial_timeout_ms,
         .deadline_ms = deadline_ms,
@@ -258,15 +288,16 @@ static bool client_connect(struct client *c, uint64_t *deadline_ms, struct clien
         .resolve = c->options.resolve ? c->options.resolve : addr_resolve_all,
         /* It costs a round trip, which is wasted if there is no other server to try. */
         .awaits_server = c->options.endpoint_count > 1,
+        .awaits_frame = detects_rejection,
         .on_failure = on_dial_failure,
         .owner = &dial,
     };
     for (size_t i = 0; i < c->options.endpoint_count; i++) {
         size_t at = (c->current + i) % c->options.endpoint_count;
-        if (c->endpoints[at].has_failed)
+        if (client_host_is_exhausted(&c->endpoints[at].host))
             continue;
         dial.endpoints[options.count] = at;
-        options.targets[options.count++] = &c->endpoints[at].target;
+        options.hosts[options.count++] = &c->endpoints[at].host;
     }
     size_t winner;
     c->h2 = client_dial(&options, &winner);
@@ -281,17 +312,17 @@ static void round_begin(struct client *c, size_t round)
 {
     c->round = round;
     for (size_t i = 0; i < c->options.endpoint_count; i++)
-        c->endpoints[i].has_failed = false;
+        client_host_begin_round(&c->endpoints[i].host);
 }
 
 /* Switches to the next endpoint. After a full round of failures, backs off exponentially first.
  * Returns false if the deadline passes before the next attempt. */
 static bool client_next_endpoint(struct client *c, uint64_t deadline_ms)
 {
-    c->endpoints[c->current].has_failed = true;
+    client_host_fail_member(&c->endpoints[c->current].host);
     client_skip_endpoint(c);
     for (size_t i = 0; i < c->options.endpoint_count; i++)
-        if (!c->endpoints[i].has_failed)
+        if (!client_host_is_exhausted(&c->endpoints[i].host))
             return clock_now_ms() < deadline_ms;
     round_begin(c, c->round + 1);
     uint64_t now_ms = clock_now_ms();
@@ -312,19 +343,18 @@ static bool call_may_retry(const struct client_method *method,
     return method->reads_only || !result->reached_server;
 }
 
-/* OpenSSL's words for a certificate that either side did not accept, and ours for plaintext. */
-static bool is_tls_rejection(const struct client_h2_result *result)
-{
-    static const char *const words[] = { "certificate", "unknown ca", " mismatch", "requires TLS" };
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
-        if (result->error.code == GRPC_UNAVAILABLE && strstr(result->error.message, words[i]))
-            return !result->from_server;
-    return false;
-}
-
 bool client_was_rejected(const struct client *c)
 {
     return c->was_rejected;
+}
+
+/* A call without a token would run as the certificate's user. A client that has a user of its own
+ * therefore sends an invalid token instead, which is ignored until authentication is enabled. */
+static const char *token_for(const struct client *c, const struct client_method *method)
+{
+    if (method == &client_auth_authenticate)
+        return NULL;
+    return !c->token && c->user && c->has_cert ? "none" : c->token;
 }
 
 /* Makes one attempt to connect and call. */
@@ -333,16 +363,16 @@ static void client_attempt(struct client *c, const struct client_method *method,
                            struct client_h2_result *ret_result)
 {
     *ret_result = (struct client_h2_result){ .error.code = GRPC_UNAVAILABLE };
-    if (!client_connect(c, deadline_ms, &ret_result->error)) {
+    if (!client_connect(c, false, deadline_ms, &ret_result->error)) {
         ret_result->error.code = GRPC_UNAVAILABLE;
         return;
     }
     client_trace(c, "call", method->path);
     const struct client_h2_request call = {
         .path = method->path,
-        .token = c->token,
+        .token = token_for(c, method),
         /* A member that is cut off would hold the call until its deadline. */
-        .needs_leader = c->round == 0 && c->options.endpoint_count > 1,
+        .needs_leader = c->round == 0 && client_can_fail_over(c),
         .deadline_ms = *deadline_ms,
         .receive_bytes_max = c->options.receive_bytes_max,
     };
@@ -365,7 +395,8 @@ static bool client_call_packed(struct client *c, const struct client_method *met
         client_attempt(c, method, request, &deadline_ms, ret_result);
         if (c->round == 0 || ret_result->from_server ||
             (ret_result->reached_server && !method->reads_only))
-            c->was_rejected = (failures == 0 || c->was_rejected) && is_tls_rejection(ret_result);
+            c->was_rejected = (failures == 0 || c->was_rejected) && !ret_result->from_server &&
+                              is_tls_rejection(&ret_result->error);
         if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED && !ret_result->from_server)
             client_disconnect(c); /* the server may hang, which the next connection will show */
         /* A timeout of the last attempt says nothing about the real problem, so report the earlier
@@ -447,8 +478,10 @@ bool client_renew_token(struct client *c, struct client_error *ret_error)
     request.password = (char *)(uintptr_t)c->password;
     free(c->token);
     c->token = NULL;
-    if (!client_exchange_once(c, &client_auth_authenticate, &request.base, &bytes, ret_error) ||
-        !response_unpack(&client_auth_authenticate, bytes, &response, ret_error))
+    if (!client_exchange_once(c, &client_auth_authenticate, &request.base, &bytes, ret_error))
+        /* If authentication is disabled, the credentials are ignored. */
+        return strcmp(ret_error->message, "etcdserver: authentication is not enabled") == 0;
+    if (!response_unpack(&client_auth_authenticate, bytes, &response, ret_error))
         return false;
     c->token = strdup(((const Etcdserverpb__AuthenticateResponse *)response)->token);
     protobuf_c_message_free_unpacked(response, NULL);
@@ -463,10 +496,7 @@ bool client_login(struct client *c, const char *user, const char *password,
 {
     c->user = user;
     c->password = password;
-    if (client_renew_token(c, ret_error))
-        return true;
-    /* If authentication is disabled, the credentials are ignored. */
-    return strcmp(ret_error->message, "etcdserver: authentication is not enabled") == 0;
+    return client_renew_token(c, ret_error);
 }
 
 bool client_copy_login(struct client *c, const struct client *from)
@@ -506,18 +536,24 @@ bool client_call(struct client *c, const struct client_method *method,
            response_unpack(method, bytes, ret_response, ret_error);
 }
 
-bool client_detach_connection(struct client *c, struct client_h2 **ret_h2, const char **ret_token,
+bool client_detach_connection(struct client *c, const struct client_method *method,
+                              struct client_h2 **ret_h2, const char **ret_token,
                               struct client_error *ret_error)
 {
     uint64_t deadline_ms = clock_now_ms() + c->options.call_timeout_ms;
     c->backoff_ms = BACKOFF_MS_MIN;
     round_begin(c, 0);
-    while (!client_connect(c, &deadline_ms, ret_error)) {
+    c->was_rejected = false;
+    /* A watch is reopened whenever its connection is lost, so a rejection would go unnoticed.
+     * Observe is matched by its path, since libholdfast does not link it. */
+    bool detects_rejection = method == &client_watch || strstr(method->path, "/Observe");
+    while (!client_connect(c, detects_rejection, &deadline_ms, ret_error)) {
         if (!client_next_endpoint(c, deadline_ms))
             return false;
     }
     *ret_h2 = c->h2;
-    *ret_token = c->token;
+    *ret_token = token_for(c, method);
+    c->was_rejected = false;
     c->h2 = NULL;
     return true;
 }

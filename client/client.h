@@ -80,8 +80,8 @@ void client_close(struct client *c); /* accepts NULL */
 bool client_login(struct client *c, const char *user, const char *password,
                   struct client_error *ret_error) MUST_USE;
 
-/* Returns whether the last call failed because TLS rejected its connections. It then had no effect,
- * and waiting will not help. */
+/* Returns whether the last call or watch failed because TLS rejected its connections. It then had
+ * no effect, and waiting will not help. */
 bool client_was_rejected(const struct client *c);
 
 /* Adopts another client's credentials and token, without a call. Returns false if out of memory. */
@@ -104,7 +104,10 @@ void *client_ask(struct client *c, const struct client_method *method,
                  const ProtobufCMessage *request, struct arena *arena,
                  struct client_error *ret_error) MUST_USE;
 
-/* Makes the next call or stream start at the next endpoint, because this one did not serve. */
+/* Whether there are several endpoints, or one whose name stands for several members. */
+bool client_can_fail_over(const struct client *c);
+
+/* Makes the next call or stream start at the next member, because this one did not serve. */
 void client_skip_endpoint(struct client *c);
 
 /* Returns the endpoint that served the last call, as passed to client_open. */

@@ -18,7 +18,8 @@ void client_error_malformed(struct client_error *ret_error, const struct client_
 
 /* Connects to a reachable endpoint and hands the connection to the caller. The token, which may be
  * NULL, belongs to the client and is valid until its next call. */
-bool client_detach_connection(struct client *c, struct client_h2 **ret_h2, const char **ret_token,
+bool client_detach_connection(struct client *c, const struct client_method *method,
+                              struct client_h2 **ret_h2, const char **ret_token,
                               struct client_error *ret_error) MUST_USE;
 
 uint64_t client_receive_bytes_max(const struct client *c);

@@ -26,7 +26,7 @@ bool client_stream_open(struct client *c, const struct client_method *method,
         return false;
     }
     s->method = method;
-    if (!client_detach_connection(c, &s->h2, &token, ret_error)) {
+    if (!client_detach_connection(c, method, &s->h2, &token, ret_error)) {
         client_stream_close(s);
         return false;
     }

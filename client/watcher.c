@@ -25,6 +25,15 @@ struct client_watcher {
     struct watch watches[]; /* by number */
 };
 
+static bool stream_open(struct client_watcher *w, struct client_error *ret_error)
+{
+    if (client_stream_open(w->client, &client_watch, &w->stream, ret_error))
+        return true;
+    if (client_was_rejected(w->client))
+        ret_error->code = GRPC_UNAUTHENTICATED;
+    return false;
+}
+
 bool client_watcher_open(struct client_watcher **ret_watcher,
                          const struct client_watcher_options *options,
                          struct client_error *ret_error)
@@ -35,11 +44,11 @@ bool client_watcher_open(struct client_watcher **ret_watcher,
         client_error_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return false;
     }
-    if (!client_stream_open(options->client, &client_watch, &w->stream, ret_error)) {
+    w->client = options->client;
+    if (!stream_open(w, ret_error)) {
         free(w);
         return false;
     }
-    w->client = options->client;
     w->owns_client = options->owns_client;
     w->watch_count_max = options->watch_count_max;
     *ret_watcher = w;
@@ -127,15 +136,25 @@ static bool is_transient(const struct client_error *error)
            strcmp(error->message, "etcdserver: no leader") != 0;
 }
 
+static bool login_may_recover(const struct client_error *error)
+{
+    return error->code == GRPC_UNAVAILABLE || error->code == GRPC_DEADLINE_EXCEEDED ||
+           error->code == GRPC_INTERNAL || error->code == GRPC_RESOURCE_EXHAUSTED;
+}
+
 /* Returns false if another attempt would fail too. */
 static bool stream_reopen(struct client_watcher *w, struct client_error *ret_error)
 {
     w->retry_ms = clock_now_ms() + RETRY_MS;
-    if (w->needs_login && !client_renew_token(w->client, ret_error))
-        return ret_error->code == GRPC_UNAVAILABLE || ret_error->code == GRPC_DEADLINE_EXCEEDED;
+    if (w->needs_login && !client_renew_token(w->client, ret_error)) {
+        if (!client_was_rejected(w->client))
+            return login_may_recover(ret_error);
+        ret_error->code = GRPC_UNAUTHENTICATED;
+        return false;
+    }
     w->needs_login = false;
-    if (!client_stream_open(w->client, &client_watch, &w->stream, ret_error))
-        return true;
+    if (!stream_open(w, ret_error))
+        return ret_error->code != GRPC_UNAUTHENTICATED;
     for (size_t i = 1; i <= w->watch_count_max; i++) {
         if (w->watches[i].is_open)
             watch_create(w, &w->watches[i]);

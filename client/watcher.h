@@ -4,7 +4,8 @@
  * Owner:    the caller closes it. Keys and range ends are borrowed until then.
  * Thread:   the client's.
  * Bounds:   watch_count_max watches at a time.
- * Errors:   only those after which etcd's client would not reconnect. */
+ * Errors:   only those after which etcd's client would not reconnect, and UNAUTHENTICATED if TLS
+ *           rejects the connection and no other member accepts one. */
 #ifndef CLIENT_WATCHER_H
 #define CLIENT_WATCHER_H
 

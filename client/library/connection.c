@@ -80,7 +80,7 @@ enum holdfast_status connection_call(struct holdfast *h, const struct client_met
     struct client_method call = *method;
     call.reads_only = is_repeatable;
     /* A member that freezes while we are connected uses up the whole first attempt. */
-    for (bool may_retry = is_repeatable && h->options.endpoint_count > 1;; may_retry = false) {
+    for (bool may_retry = is_repeatable;; may_retry = false) {
         struct client_error error;
         h->sent_ms = client_lease_now_ms();
         if (client_call(h->client, &call, request, ret_response, &error))
@@ -90,7 +90,8 @@ enum holdfast_status connection_call(struct holdfast *h, const struct client_met
             client_skip_endpoint(h->client);
         if (client_was_rejected(h->client))
             return HOLDFAST_DENIED;
-        if (!may_retry || status != HOLDFAST_UNAVAILABLE || error.is_unsent)
+        if (!may_retry || status != HOLDFAST_UNAVAILABLE || error.is_unsent ||
+            !client_can_fail_over(h->client))
             return is_repeatable || had_no_effect(&error) ? status : HOLDFAST_IN_DOUBT;
     }
 }

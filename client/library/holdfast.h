@@ -161,7 +161,9 @@ enum holdfast_status holdfast_watch_open(struct holdfast *h, struct holdfast_ran
                                          struct holdfast_watch **ret_watch);
 
 /* Returns the events of one or more whole revisions, in order, without gaps or duplicates across
- * reconnects. After HOLDFAST_COMPACTED, read the range again and open a new watch. */
+ * reconnects. After HOLDFAST_COMPACTED, read the range again and open a new watch. If the
+ * credentials or certificates are rejected, returns HOLDFAST_DENIED, and the next call tries again.
+ */
 enum holdfast_status holdfast_watch_next(struct holdfast_watch *watch, int wait_ms,
                                          struct holdfast_result **ret_result);
 void holdfast_watch_close(struct holdfast_watch *watch);
@@ -188,7 +190,7 @@ enum holdfast_status holdfast_lease_revoke(struct holdfast_lease *lease);
 struct holdfast_lock {
     int64_t token;                 /* the fencing token: greater than that of any earlier holder */
     struct holdfast_compare fence; /* true in a transaction only while the lock is held */
-    struct holdfast_lease *lease;  /* belongs to the lock, which is lost with it */
+    struct holdfast_lease *lease;  /* the lock's own; also lost if the lock's key is deleted */
 };
 
 struct holdfast_lock_options {

@@ -78,7 +78,23 @@ enum holdfast_status result_make(struct holdfast *h, const ProtobufCMessage *req
 /* Waits until there are events. Returns HOLDFAST_TIMEOUT also if other_fd becomes readable. */
 enum holdfast_status watch_wait(struct holdfast_watch *w, uint64_t deadline_ms, int other_fd);
 
+/* ---- key_monitor.c ---- */
+
+struct key_monitor {
+    struct client *client;
+    struct holdfast_bytes key;
+    int64_t create_revision;
+    int stop_fd;
+};
+
+/* Waits until the key is deleted, through any failure. Returns false once stop_fd is readable. */
+bool key_monitor_wait(const struct key_monitor *m);
+
 /* ---- lease.c ---- */
+
+/* Makes the lease count as lost once the lock's key is deleted. Borrows the key until it is
+ * revoked. */
+enum holdfast_status lease_monitor_lock(const struct holdfast_lock *lock);
 
 int lease_fd(const struct holdfast_lease *l); /* readable once the lease is lost */
 

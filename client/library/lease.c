@@ -20,6 +20,10 @@ struct holdfast_lease {
     pthread_mutex_t mutex; /* protects expiry_ms */
     uint64_t expiry_ms;    /* never postponed once it has passed */
     int timer_fd;          /* fires at expiry_ms */
+    /* A lock's key is watched by a second thread, so that no reconnect delays a renewal. */
+    struct key_monitor monitor;
+    pthread_t monitor_thread;
+    bool has_monitor_thread;
 };
 
 /* Returns false if the lease is already lost. */
@@ -55,12 +59,13 @@ static void *renewals_run(void *owner)
 }
 
 /* The thread must not receive the application's signals. */
-static enum holdfast_status renewals_start(struct holdfast_lease *l)
+static enum holdfast_status background_start(struct holdfast_lease *l, void *(*run)(void *),
+                                             pthread_t *ret_thread)
 {
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int err = thread_start(&l->thread, THREAD_STACK_BYTES, renewals_run, l);
+    int err = thread_start(ret_thread, THREAD_STACK_BYTES, run, l);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return err == 0 ? HOLDFAST_OK : fail(l->h, HOLDFAST_FAILED, "cannot create a thread");
 }
@@ -91,7 +96,30 @@ static enum holdfast_status lease_start(struct holdfast_lease *l, int ttl_s)
     expiry_set(l, l->state.expiry_ms);
     if (holdfast_lease_is_lost(l, 0))
         return fail(h, HOLDFAST_UNAVAILABLE, "granting the lease took longer than its TTL");
-    return renewals_start(l);
+    return background_start(l, renewals_run, &l->thread);
+}
+
+static void *monitor_run(void *owner)
+{
+    struct holdfast_lease *l = owner;
+    if (key_monitor_wait(&l->monitor))
+        expiry_set(l, client_lease_now_ms());
+    return NULL;
+}
+
+enum holdfast_status lease_monitor_lock(const struct holdfast_lock *lock)
+{
+    struct holdfast_lease *l = lock->lease;
+    l->monitor = (struct key_monitor){ .key = lock->fence.key,
+                                       .create_revision = lock->token,
+                                       .stop_fd = l->state.stop_fd };
+    if (!client_open(&l->monitor.client, &l->h->options, &l->h->error))
+        return HOLDFAST_FAILED;
+    if (!client_copy_login(l->monitor.client, l->h->client))
+        return fail_no_memory(l->h);
+    enum holdfast_status status = background_start(l, monitor_run, &l->monitor_thread);
+    l->has_monitor_thread = status == HOLDFAST_OK;
+    return status;
 }
 
 static void lease_free(struct holdfast_lease *l)
@@ -101,6 +129,7 @@ static void lease_free(struct holdfast_lease *l)
     if (l->state.stop_fd >= 0)
         close(l->state.stop_fd);
     client_close(l->client);
+    client_close(l->monitor.client);
     pthread_mutex_destroy(&l->mutex);
     free(l);
 }
@@ -172,6 +201,8 @@ enum holdfast_status holdfast_lease_revoke(struct holdfast_lease *l)
     enum holdfast_status status =
         connection_call(l->h, &client_lease_revoke, true, &request.base, NULL);
     pthread_join(l->thread, NULL);
+    if (l->has_monitor_thread)
+        pthread_join(l->monitor_thread, NULL);
     lease_free(l);
     return status == HOLDFAST_OK || status == HOLDFAST_LOST ? HOLDFAST_OK : HOLDFAST_IN_DOUBT;
 }

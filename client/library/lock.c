@@ -130,6 +130,8 @@ enum holdfast_status holdfast_lock_acquire(struct holdfast *h,
             clock_sleep_ms(RETRY_MS);
         status = attempt(l, options, deadline_ms);
     }
+    if (status == HOLDFAST_OK)
+        status = lease_monitor_lock(&l->held);
     if (status == HOLDFAST_OK) {
         *ret_lock = &l->held;
         return status;

@@ -1,5 +1,6 @@
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
+#include <netinet/tcp.h>
 #include <nghttp2/nghttp2.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@
 #include "client/client.h"
 #include "client/stream.h"
 #include "rpc.pb-c.h"
+#include "rpc/wire/addr.h"
 
 /* A minimal server that treats every connection in the same way. */
 enum behavior {
@@ -474,6 +476,93 @@ Test(client, endpoints_are_validated)
     }
 }
 
+/* ---- one name for several members ---- */
+
+static int listeners[2];
+static unsigned lookups;
+
+/* Like a name server, it rotates its responses. */
+static int resolve_to_listeners(const struct addr_url *url, struct addr_list *ret_list)
+{
+    (void)url;
+    for (ret_list->count = 0; ret_list->count < 2; ret_list->count++) {
+        struct io_addr *a = &ret_list->addrs[ret_list->count];
+        a->sa_size = sizeof a->sa;
+        int fd = listeners[(ret_list->count + lookups) % 2];
+        cr_assert_eq(getsockname(fd, (struct sockaddr *)&a->sa, &a->sa_size), 0);
+    }
+    lookups++;
+    return 0;
+}
+
+static struct client *open_name(int first_fd, int second_fd)
+{
+    struct client *c = NULL;
+    struct client_error error;
+    const struct client_options options = {
+        .endpoints = (const char *[]){ "store.test:1" },
+        .endpoint_count = 1,
+        .resolve = resolve_to_listeners,
+        .dial_timeout_ms = LONG_MS,
+        .call_timeout_ms = LONG_MS,
+        .receive_bytes_max = 1 << 20,
+    };
+    listeners[0] = first_fd;
+    listeners[1] = second_fd;
+    lookups = 0;
+    cr_assert(client_open(&c, &options, &error), "%s", error.message);
+    return c;
+}
+
+Test(client, slow_a_silent_address_does_not_hold_up_the_next)
+{
+    struct server alive;
+    struct client_error error;
+    struct sockaddr_in address = { .sin_family = AF_INET,
+                                   .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    cr_assert_eq(bind(fd, (struct sockaddr *)&address, sizeof address), 0);
+    cr_assert_eq(listen(fd, 0), 0); /* the kernel accepts one connection, and then drops SYNs */
+    server_start(&alive, SENDS_OK, NULL);
+    for (int i = 0; i < 2; i++) {
+        struct client *c = open_name(fd, alive.fd);
+        cr_assert(put(c, &error), "%s", error.message);
+        client_close(c);
+    }
+    server_stop(&alive);
+    close(fd);
+}
+
+Test(client, a_write_passes_over_an_address_without_a_leader)
+{
+    struct server first, second;
+    struct client_error error;
+    server_start(&first, SENDS_ERROR, "14");
+    server_start(&second, SENDS_OK, NULL);
+    struct client *c = open_name(first.fd, second.fd);
+    cr_assert(put(c, &error), "%s", error.message);
+    client_close(c);
+    server_stop(&first);
+    server_stop(&second);
+}
+
+Test(client, skipping_moves_to_another_address_whatever_their_order)
+{
+    struct server first, second;
+    struct client_error error;
+    server_start(&first, SENDS_OK, NULL);
+    server_start(&second, SENDS_OK, NULL);
+    struct client *c = open_name(first.fd, second.fd);
+    for (int i = 0; i < 2; i++) {
+        cr_assert(put(c, &error), "%s", error.message);
+        client_skip_endpoint(c);
+    }
+    client_close(c);
+    server_stop(&first);
+    server_stop(&second);
+    cr_assert_eq(second.called, 1);
+}
+
 /* ---- streams ---- */
 
 static struct client_stream *open_stream(struct client *c)
@@ -524,7 +613,7 @@ Test(client_stream, ends_with_the_servers_error)
     server_stop(&s);
 }
 
-Test(client_stream, an_idle_stream_does_not_block_the_caller)
+Test(client_stream, an_idle_stream_sends_keepalives_and_does_not_block_the_caller)
 {
     struct server s;
     struct client_error error;
@@ -533,6 +622,11 @@ Test(client_stream, an_idle_stream_does_not_block_the_caller)
     struct client *c = open_client(s.endpoint, NULL, LONG_MS);
     struct client_stream *stream = open_stream(c);
     cr_assert_eq(client_stream_next(stream, 0, &message, &error), CLIENT_STREAM_TIMEOUT);
+    int fd = client_stream_fd(stream), is_on, idle_s;
+    socklen_t size = sizeof(int);
+    cr_assert_eq(getsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &is_on, &size), 0);
+    cr_assert_eq(getsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, &size), 0);
+    cr_assert(is_on && idle_s < 30);
     client_stream_close(stream);
     client_close(c);
     server_stop(&s);

@@ -19,7 +19,7 @@ static const struct flag ttl_flag =
 static const struct flag listen_flag = FLAG(
     "listen", FLAG_BOOL, "false", "observe the election instead of campaigning", .letter = 'l');
 
-enum { ELECTION_TTL_S = 60 };
+enum { ELECTION_TTL_S = 60, OBSERVE_RETRY_MS = 250 };
 
 /* Prints the key that represents the lock or the leadership, in the format of `get`. */
 static bool key_show(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error *ret_error)
@@ -148,33 +148,55 @@ static void exit_on_signal(int signal_number)
     _exit(CTL_EXIT_SUCCESS); /* all output is already flushed */
 }
 
-/* Prints each new leader until a signal terminates the program. */
-static bool observe(struct ctl *ctl, struct ctl_error *ret_error)
+/* Prints each leader that is newer than *shown_revision, until the stream ends. */
+static void leaders_show(struct ctl *ctl, struct client_stream *stream, int64_t *shown_revision,
+                         struct client_error *ret_why)
 {
-    struct client *client = NULL;
-    struct client_stream *stream = NULL;
-    struct client_error why;
     ProtobufCMessage *response = NULL;
     V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
     request.name = pb_of_slice(ctl->args.arguments[0]);
-    signal(SIGINT, exit_on_signal);
-    signal(SIGTERM, exit_on_signal);
-    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
-        return false;
-    if (client_stream_open(client, &client_election_observe, &stream, &why))
-        IGNORE(client_stream_send(stream, &request.base, true), "reported when the stream ends");
-    while (stream != NULL &&
-           client_stream_next(stream, UINT64_MAX, &response, &why) == CLIENT_STREAM_MESSAGE) {
+    IGNORE(client_stream_send(stream, &request.base, true), "reported when the stream ends");
+    while (client_stream_next(stream, UINT64_MAX, &response, ret_why) == CLIENT_STREAM_MESSAGE) {
         V3electionpb__LeaderResponse *leader = (void *)response;
         Etcdserverpb__RangeResponse shown = ETCDSERVERPB__RANGE_RESPONSE__INIT;
         shown.header = leader->header;
         shown.kvs = &leader->kv;
         shown.n_kvs = 1;
-        ctl_show(ctl, &ctl_printer_get, &shown);
-        fflush(ctl->out);
+        if (leader->kv && leader->kv->mod_revision != *shown_revision) {
+            *shown_revision = leader->kv->mod_revision;
+            ctl_show(ctl, &ctl_printer_get, &shown);
+            fflush(ctl->out);
+        }
         protobuf_c_message_free_unpacked(response, NULL);
     }
-    client_stream_close(stream);
+}
+
+/* Runs until a signal terminates the program. Once connected, it waits out any outage. */
+static bool observe(struct ctl *ctl, struct ctl_error *ret_error)
+{
+    struct client *client = NULL;
+    struct client_stream *stream = NULL;
+    struct client_error why;
+    int64_t shown_revision = 0;
+    signal(SIGINT, exit_on_signal);
+    signal(SIGTERM, exit_on_signal);
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
+        return false;
+    for (bool is_first = true;; is_first = false) {
+        if (client_stream_open(client, &client_election_observe, &stream, &why)) {
+            leaders_show(ctl, stream, &shown_revision, &why);
+            client_stream_close(stream);
+        } else if (is_first) {
+            break;
+        }
+        bool is_renewed =
+            client_needs_login(client, why.message) && client_renew_token(client, &why);
+        bool is_outage = why.code == GRPC_UNAVAILABLE || why.code == GRPC_DEADLINE_EXCEEDED;
+        if (!is_renewed && (!is_outage || client_was_rejected(client)))
+            break;
+        client_skip_endpoint(client);
+        clock_sleep_ms(OBSERVE_RETRY_MS);
+    }
     client_close(client);
     return ctl_fail(ret_error, CTL_EXIT_ERROR, "elect: observer lost\n\n%s", why.message);
 }
