@@ -55,6 +55,8 @@ static enum holdfast_status reopen(const char *password, uint32_t timeout_ms)
 {
     const struct holdfast_options options = { .endpoints = getenv("ETCDCTL_ENDPOINTS"),
                                               .ca_file = getenv("ETCDCTL_CACERT"),
+                                              .cert_file = getenv("ETCDCTL_CERT"),
+                                              .key_file = getenv("ETCDCTL_KEY"),
                                               .user = password ? "app" : NULL,
                                               .password = password,
                                               .timeout_ms = timeout_ms };
@@ -283,6 +285,37 @@ static void rejected(void)
     IS(DENIED, holdfast_lock_acquire(h, &options, HOLDFAST_FOREVER, &lock));
 }
 
+/* The certificate is root's, and authentication is disabled at first. */
+static void identity(void)
+{
+    struct holdfast_watch *w;
+    IS(OK, reopen("secret", PATIENT_MS));
+    IS(OK, put("other", "", 0));
+    request("auth enable");
+    IS(DENIED, put("other", "", 0));
+    IS(OK, put("app/k", "", 0));
+    request("user delete app");
+    for (int i = 0; i < 2; i++)
+        IS(DENIED, put("other", "", 0));
+    IS(OK, holdfast_watch_open(h, (struct holdfast_range){ { "other", 5 }, .revision = 1 }, &w));
+    IS(DENIED, holdfast_watch_next(w, PATIENT_MS, fresh()));
+    request("make app an administrator");
+    IS(OK, holdfast_watch_next(w, PATIENT_MS, fresh()));
+    holdfast_watch_close(w);
+}
+
+static void renewal(void)
+{
+    struct holdfast_watch *w;
+    IS(OK, reopen(NULL, 2000));
+    IS(OK, holdfast_watch_open(h, holdfast_key("app/w"), &w));
+    request("revoke the certificate");
+    IS(DENIED, holdfast_watch_next(w, PATIENT_MS, fresh()));
+    request("renew it and put");
+    IS(OK, holdfast_watch_next(w, PATIENT_MS, fresh()));
+    holdfast_watch_close(w);
+}
+
 static void frozen(void)
 {
     struct holdfast_watch *w;
@@ -312,9 +345,9 @@ int main(int argc, char **argv)
     static const struct {
         const char *name;
         void (*run)(void);
-    } cases[] = { { "api", api },          { "arguments", arguments },   { "memory", memory },
-                  { "hostile", hostile },  { "leaderless", leaderless }, { "frozen", frozen },
-                  { "rejected", rejected } };
+    } cases[] = { { "api", api },           { "arguments", arguments },   { "memory", memory },
+                  { "hostile", hostile },   { "leaderless", leaderless }, { "frozen", frozen },
+                  { "rejected", rejected }, { "identity", identity },     { "renewal", renewal } };
     for (size_t i = 0; argc == 2 && i < sizeof cases / sizeof cases[0]; i++) {
         if (strcmp(argv[1], cases[i].name) == 0) {
             cases[i].run();

@@ -12,7 +12,7 @@ import signal
 import grpc
 import pytest
 
-from harness.cluster import BUILD, Cluster, Etcd, NewEtcd, Node, free_ports, run, status, wait_until
+from harness.cluster import BUILD, HOLDFASTCTL, Cluster, Etcd, NewEtcd, Node, free_ports, run, status, wait_until
 from harness.faults import FAST
 from harness.protobuf import bytes_field, number_field
 from harness.recipes import CHECKS, SecureCluster
@@ -149,6 +149,58 @@ def test_a_hostile_server(user, name):
 def test_wrong_tls_settings_are_neither_in_doubt_nor_waited_out(user, scheme):
     with SecureCluster(1) as cluster:
         run([user, "rejected"], env={"ETCDCTL_ENDPOINTS": cluster.nodes[0].client_url.replace("https", scheme)})
+
+
+def test_it_never_acts_as_the_user_of_its_certificate(user):
+    with SecureCluster(1) as cluster:
+        cluster.require_certificates()
+        cluster.ctl("auth", "disable")
+        cert, key = cluster.ca.sign("root")
+        program = cluster.start(user, "identity", ETCDCTL_CERT=cert, ETCDCTL_KEY=key)
+        for action in "auth enable", "user delete app":
+            with requested(program, action):
+                cluster.ctl(*action.split())
+        with requested(program, "make app an administrator"):
+            cluster.ctl("user", "add", "app:secret")
+            cluster.ctl("user", "grant-role", "app", "root")
+        assert program.wait() == 0
+
+
+def test_a_watch_reports_a_rejected_certificate_and_resumes_with_a_renewed_one(user):
+    with SecureCluster(1) as cluster:
+        cluster.require_certificates()
+        cert, key = cluster.ca.sign("app")
+        program = cluster.start(user, "renewal", ETCDCTL_CERT=cert, ETCDCTL_KEY=key)
+        with requested(program, "revoke the certificate"):
+            cluster.require_certificates("--client-crl-file", cluster.ca.revoke("app"))
+        with requested(program, "renew it and put"):
+            cluster.ca.sign("renewed", "app", into=(cert, key))
+            cluster.ctl("put", "app/w", "1")
+        assert program.wait() == 0
+
+
+def test_streams_survive_the_loss_of_their_token_and_their_connection():
+    """holdfastctl shares this code with the library."""
+    with SecureCluster(1) as cluster:
+        [node] = cluster.nodes
+        lease = cluster.ctl("lease", "grant", "12").stdout.split()[1].decode()
+        renewer, watcher, observer = (cluster.start(HOLDFASTCTL, *words.split()) for words in
+                                      (f"lease keep-alive {lease}", "watch app/e/1 --rev 1", "elect -l app/e"))
+
+        def check(value):
+            cluster.ctl("put", "app/e/1", value, "--lease", lease)
+            assert [watcher.line() for _ in range(3)] == ["PUT", "app/e/1", value]
+            assert [observer.line() for _ in range(2)] == ["app/e/1", value]
+
+        check("first")
+        cluster.ctl("user", "passwd", "app", "--interactive=false", stdin=b"secret\n")
+        check("new token")
+        node.kill()
+        while not renewer.lines.empty():
+            renewer.line()
+        node.start().wait_ready()
+        check("new connection")
+        assert "keepalived" in renewer.line()
 
 
 def test_it_passes_over_a_member_without_a_leader(user):

@@ -39,9 +39,7 @@ def test_config_catches_up_after_losing_its_token_and_its_revision():
 def test_client_certificate(common_name, user):
     with SecureCluster(1) as cluster:
         [node] = cluster.nodes
-        node.stop()
-        node.flags += ["--client-cert-auth", "--trusted-ca-file", cluster.ca.cert]
-        node.start()
+        cluster.require_certificates()
         cert, key = cluster.ca.sign(common_name)
         done = run(["env", f"ETCDCTL_ENDPOINTS={node.client_url}", f"ETCDCTL_CACERT={cluster.ca.cert}",
                     f"ETCDCTL_CERT={cert}", f"ETCDCTL_KEY={key}", f"ETCDCTL_USER={user}", *command("lock"), "1"])

@@ -50,6 +50,7 @@ class SecureCluster(contextlib.ExitStack):
 
     def __init__(self, size=3, node_class=TlsNode, flags=()):
         super().__init__()
+        self.ctl_flags = []
         with contextlib.ExitStack() as stack:
             self.ca = Authority(stack.enter_context(tempfile.TemporaryDirectory()))
             flags = server_flags(self.ca, *FAST, "--bcrypt-cost", "4", *flags)
@@ -60,9 +61,9 @@ class SecureCluster(contextlib.ExitStack):
                 self.ctl(*words.split())
             self.push(stack.pop_all())
 
-    def ctl(self, *words, nodes=None, check=True):
+    def ctl(self, *words, nodes=None, **options):
         endpoints = ",".join(n.client_url for n in nodes or self.nodes if n.process)
-        return holdfastctl(endpoints, "--cacert", self.ca.cert, "--user", "root:root", *words, check=check)
+        return holdfastctl(endpoints, "--cacert", self.ca.cert, "--user", "root:root", *self.ctl_flags, *words, **options)
 
     def get(self, prefix):
         """Returns the keys under the prefix, oldest first."""
@@ -84,17 +85,26 @@ class SecureCluster(contextlib.ExitStack):
         self.leader().kill()
         self.leader()
 
-    def start(self, *command):
+    def start(self, *command, **env):
         """The leader is the first endpoint, so that its death also breaks the program's connections."""
         leader = self.leader()
         endpoints = ",".join(n.client_url for n in sorted(self.nodes, key=lambda n: n is not leader))
         program = Program(command, {"ETCDCTL_ENDPOINTS": endpoints, "ETCDCTL_CACERT": self.ca.cert,
-                                    "ETCDCTL_USER": "app:secret"})
+                                    "ETCDCTL_USER": "app:secret", **env})
         self.callback(program.kill)
         return program
 
     def revoke(self, kv):
         self.ctl("lease", "revoke", f"{kv['lease']:x}")
+
+    def require_certificates(self, *flags):
+        """Restarts the only member."""
+        [node] = self.nodes
+        cert, key = self.ca.sign("operator")
+        self.ctl_flags = ["--cert", cert, "--key", key]
+        node.stop()
+        node.flags += ["--client-cert-auth", "--trusted-ca-file", self.ca.cert, *flags]
+        node.start().wait_ready()
 
 
 def config(command):
@@ -120,6 +130,8 @@ def discovery(command):
         # The older lease outlives the newer one only if it is still being renewed.
         second.kill()
         assert first.line() == "members: b"
+        cluster.ctl("del", "app/services/b")
+        wait_until(lambda: cluster.get("app/services/b"), "the instance did not register again")
 
 
 def election(command):
@@ -135,6 +147,8 @@ def election(command):
         cluster.revoke(holder)
         assert (first.line(), first.wait()) == ("lost", 1)
         assert second.line() == f"leader b {cluster.get('app/leader/')[0]['create_revision']}"
+        cluster.ctl("del", "app/leader/", "--prefix")
+        assert (second.line(), second.wait()) == ("lost", 1)
 
 
 def lock(command, count=100):

@@ -5,6 +5,7 @@
 #include <holdfast.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 static void check(struct holdfast *h, enum holdfast_status status)
 {
@@ -17,19 +18,24 @@ static void check(struct holdfast *h, enum holdfast_status status)
 #define SERVICES "app/services/"
 
 /* Prints the members, and waits until they change or our registration is lost. */
-static enum holdfast_status show(struct holdfast *h, struct holdfast_lease *lease)
+static enum holdfast_status show(struct holdfast *h, const char *key, struct holdfast_lease *lease)
 {
     struct holdfast_range range = holdfast_prefix(SERVICES);
     struct holdfast_result *r;
     enum holdfast_status status = holdfast_get(h, range, &r);
     if (status != HOLDFAST_OK)
         return status;
+    bool is_listed = false;
     printf("members:");
-    for (size_t i = 0; i < r->kv_count; i++)
+    for (size_t i = 0; i < r->kv_count; i++) {
+        is_listed |= strcmp(r->kvs[i].key.data, key) == 0;
         printf(" %s", r->kvs[i].key.data + range.key.size);
+    }
     printf("\n");
     range.revision = r->revision + 1;
     holdfast_result_free(r);
+    if (!is_listed)
+        return HOLDFAST_LOST;
 
     struct holdfast_watch *watch;
     status = holdfast_watch_open(h, range, &watch);
@@ -55,7 +61,7 @@ int main(int argc, char **argv)
     check(h, status);
     char key[256];
     snprintf(key, sizeof key, SERVICES "%s", argv[1]);
-    do { /* registers again after an outage that outlasts the lease */
+    do { /* registers again if the key is deleted, or an outage outlasts the lease */
         struct holdfast_lease *lease;
         status = holdfast_lease_grant(h, 10, &lease);
         if (status == HOLDFAST_OK)
@@ -64,7 +70,7 @@ int main(int argc, char **argv)
         bool is_registered = status == HOLDFAST_OK;
         while (is_registered && (status == HOLDFAST_OK || status == HOLDFAST_UNAVAILABLE ||
                                  status == HOLDFAST_COMPACTED))
-            status = holdfast_lease_is_lost(lease, 0) ? HOLDFAST_LOST : show(h, lease);
+            status = holdfast_lease_is_lost(lease, 0) ? HOLDFAST_LOST : show(h, key, lease);
         holdfast_lease_revoke(lease);
     } while (status == HOLDFAST_LOST || status == HOLDFAST_UNAVAILABLE ||
              status == HOLDFAST_IN_DOUBT);

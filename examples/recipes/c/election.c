@@ -1,4 +1,4 @@
-/* Leader election: campaigns in app/leader, and leads until its lease is lost.
+/* Leader election: campaigns in app/leader, and leads until its lease or its key is lost.
  *
  *   cc -o election election.c $(pkg-config --cflags --libs holdfast) */
 #include <holdfast.h>

@@ -12,13 +12,13 @@ PREFIX = "app/services/"
 
 
 def stay_registered(client, name, address, registered):
-    """Registers again whenever the lease is lost, for example after a long partition."""
+    """Registers again whenever the key is deleted or the lease is lost, for example after a long partition."""
     while True:
         try:
             with Session(client) as session:
                 client.put(PREFIX + name, address, session.lease)
                 registered.set()
-                session.wait_until_lost()
+                session.wait_until_lost(PREFIX + name)
         except Etcd3Exception as error:
             print("registration failed:", error, file=sys.stderr)
             time.sleep(1)

@@ -1,4 +1,4 @@
-"""Campaigns in app/leader, and leads until its lease is lost. An election is a lock whose value names the holder."""
+"""Campaigns in app/leader, and leads until its lease or key is lost. An election is a lock that names its holder."""
 import contextlib
 import sys
 
@@ -10,9 +10,10 @@ if len(sys.argv) != 2:
 name = sys.argv[1]
 with Session(connect()) as session:
     with contextlib.suppress(Lost):
-        token = Lock(session, "app/leader").acquire(name)
+        lock = Lock(session, "app/leader")
+        token = lock.acquire(name)
         print("leader", name, token, flush=True)
         # Start the leader's work here, and send the token with every write.
-        session.wait_until_lost()
+        session.wait_until_lost(lock.key)
     print("lost", flush=True)
 sys.exit(1)

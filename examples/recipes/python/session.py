@@ -44,8 +44,18 @@ class Session:
                 else:
                     self.ended.set()
 
-    def wait_until_lost(self):
-        """Returns as soon as the lease may have expired, even if no member is reachable to confirm it."""
+    def _watch(self, key):
+        try:
+            for keys in self.client.mirror(key):
+                if key not in keys or self.ended.is_set():
+                    break
+        finally:
+            self.ended.set()
+
+    def wait_until_lost(self, key):
+        """Returns when the key is deleted, or as soon as the lease may have expired, even if no member is reachable
+        to confirm it."""
+        threading.Thread(target=self._watch, args=(key,), daemon=True).start()
         while not self.ended.is_set() and time.monotonic() < self.deadline:
             self.ended.wait(self.deadline - time.monotonic())
 

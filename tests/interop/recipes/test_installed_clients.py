@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import BUILD, Cluster, run
-from harness.recipes import CHECKS
+from harness.cluster import BUILD, Cluster, free_ports, run
+from harness.faults import SlowLink
+from harness.recipes import CHECKS, SecureCluster
 
 ROOT = Path(__file__).resolve().parents[3]
 RECIPES = ROOT / "examples/recipes"
@@ -36,6 +37,20 @@ def python(tmp_path_factory):
 @pytest.mark.parametrize("name", CHECKS)
 def test_go(go_programs, name):
     CHECKS[name]([go_programs / name])
+
+
+def test_the_go_leader_stops_before_its_successor_starts(go_programs):
+    with SecureCluster(1) as cluster:
+        [port] = free_ports(1)
+        link = SlowLink(port, cluster.nodes[0].client_port, 1 << 20, 0)
+        cluster.callback(link.close)
+        link.back.delay_s = 0.6  # etcd's client counts the TTL from the response
+        first = cluster.start(go_programs / "election", "a", ETCDCTL_ENDPOINTS=f"https://127.0.0.1:{port}")
+        assert first.line().startswith("leader a")
+        second = cluster.start(go_programs / "election", "b")
+        with link.there.lock, link.back.lock:  # nothing gets through
+            assert second.line().startswith("leader b")
+            assert first.lines.get_nowait() == "lost"
 
 
 @pytest.mark.parametrize("name", CHECKS)

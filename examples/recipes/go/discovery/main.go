@@ -20,7 +20,7 @@ import (
 
 const prefix = "app/services/"
 
-// stayRegistered registers again whenever the lease is lost, for example after a long partition.
+// stayRegistered registers again whenever the key is deleted or the lease is lost.
 func stayRegistered(client *clientv3.Client, name, address string, registered func()) error {
 	for {
 		session, err := recipe.NewSession(client)
@@ -33,10 +33,14 @@ func stayRegistered(client *clientv3.Client, name, address string, registered fu
 		})
 		if err == nil {
 			registered()
+			err = recipe.WaitDeleted(session.Ctx(), client, prefix+name)
+			if err != nil && session.Ctx().Err() == nil {
+				return err
+			}
 		} else if !errors.Is(err, rpctypes.ErrLeaseNotFound) {
 			return err
 		}
-		<-session.Done()
+		session.Orphan() // its lease expires
 	}
 }
 

@@ -63,13 +63,31 @@ func Retry(request func() error) error {
 	}
 }
 
-// NewSession grants a lease and keeps it alive. The session's context ends when the lease is lost.
+// NewSession grants a lease and keeps it alive. The session's context ends when the lease is lost,
+// but in a partition that can be a second or more after the cluster has let it expire.
 func NewSession(client *clientv3.Client) (session *concurrency.Session, err error) {
 	err = Retry(func() error {
 		session, err = concurrency.NewSession(client, concurrency.WithTTL(leaseSeconds))
 		return err
 	})
 	return session, err
+}
+
+// WaitDeleted returns nil once the key is gone, which can happen while its lease is alive.
+func WaitDeleted(ctx context.Context, client *clientv3.Client, key string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	deleted := false
+	err := Mirror(ctx, client, key, func(keys Snapshot) {
+		if keys[key] == nil {
+			deleted = true
+			cancel()
+		}
+	})
+	if deleted {
+		return nil
+	}
+	return err
 }
 
 // Snapshot holds the keys under a prefix at one revision.
@@ -115,6 +133,9 @@ func Mirror(ctx context.Context, client *clientv3.Client, prefix string, update 
 			}
 			return ctx.Err()
 		})
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
 		// The usual cause is compaction. A permanent error makes the read fail too.
 		log.Printf("reading %s again: %v", prefix, err)
 		time.Sleep(retryDelay)
