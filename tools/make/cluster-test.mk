@@ -126,10 +126,11 @@ conformance-compatibility: peers
 	@tests/interop/compatibility/record --check
 	@tests/interop/compatibility/table --build $(B) --check
 
-conformance-fuzz: SEQUENCES := 2000
-conformance-fuzz: SEED      := 1
+conformance-fuzz: SEED    := 1
+conformance-fuzz: SEEDS   := 3
+conformance-fuzz: MINUTES := 0
 conformance-fuzz: peers
-	@tests/interop/fuzz/run $(B)/holdfastd -sequences $(SEQUENCES) -seed $(SEED)
+	@tests/interop/fuzz/run $(B)/holdfastd -mode '$(MODE)' -seed $(SEED) -seeds $(SEEDS) -for $(MINUTES)m
 
 $(B)/tests/interop/age/open: $(call objects,tests/interop/age) $(LIB)
 	$(LINK)
