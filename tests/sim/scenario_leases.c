@@ -241,7 +241,7 @@ static struct scenario_op *cold_get_begin(struct scenario_run *s, const char *ke
     scenario_host(s, 0)->proc->page_faults++;
     scenario_advance(s, 2 * SCENARIO_HEARTBEAT_MS);
     struct scenario_op *get = scenario_begin_get(s, 0, key);
-    scenario_expect(s, scenario_delay_disk_job(s, 0, job_ms),
+    scenario_expect(s, scenario_delay_job(s, 0, IO_POOL_DISK, job_ms),
                     "the event loop looked %s up in a cold store", key);
     return get;
 }

@@ -388,13 +388,13 @@ void scenario_start_node(struct scenario_run *s, uint32_t node)
     sim_host_start_later(scenario_host(s, node), 1000);
 }
 
-bool scenario_delay_disk_job(struct scenario_run *s, uint32_t node, uint64_t for_ms)
+bool scenario_delay_job(struct scenario_run *s, uint32_t node, enum io_pool pool, uint64_t for_ms)
 {
     enum { POLL_US = 10, WAIT_US = 100 * 1000 };
     struct sim_proc *p = scenario_host(s, node)->proc;
     for (int us = 0; us < WAIT_US && !scenario_has_failed(s); us += POLL_US) {
         for (struct sim_job *j = p->jobs; j < p->jobs + PROC_JOBS; j++) {
-            if (j->job && j->job->pool == IO_POOL_DISK && j->has_run && event_is_set(&j->due)) {
+            if (j->job && j->job->pool == pool && j->has_run && event_is_set(&j->due)) {
                 event_set(&s->sim->events, &j->due, s->sim->now_us + for_ms * 1000);
                 return true;
             }

@@ -116,9 +116,9 @@ void scenario_isolate(struct scenario_run *s, uint32_t node);
 void scenario_unblock_all(struct scenario_run *s);
 void scenario_start_node(struct scenario_run *s, uint32_t node); /* does not wait until it serves */
 void scenario_stall_disk(struct scenario_run *s, uint32_t node, uint64_t for_ms);
-/* Delays the completion of the node's next job in the disk pool, once it has run. Returns false if
+/* Delays the completion of the node's next job in that pool, once it has run. Returns false if
  * none appears. */
-bool scenario_delay_disk_job(struct scenario_run *s, uint32_t node, uint64_t for_ms);
+bool scenario_delay_job(struct scenario_run *s, uint32_t node, enum io_pool pool, uint64_t for_ms);
 
 /* ---- clients: one connection per node ---- */
 

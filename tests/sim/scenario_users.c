@@ -17,14 +17,17 @@ static char root_name[] = "root";
 static char guest_name[] = GUEST_USER;
 
 /* Logs in, and uses the token for further calls. */
-static bool login(struct scenario_run *s, uint32_t node, char *name, char token[TOKEN_BYTES])
+static struct scenario_op *login_begin(struct scenario_run *s, uint32_t node, char *name)
 {
     Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
     request.name = name;
     request.password = name;
     s->token = NULL;
-    struct scenario_op *op =
-        scenario_begin(s, node, "/etcdserverpb.Auth/Authenticate", &request.base);
+    return scenario_begin(s, node, "/etcdserverpb.Auth/Authenticate", &request.base);
+}
+
+static bool login_await(struct scenario_run *s, struct scenario_op *op, char token[TOKEN_BYTES])
+{
     if (!scenario_await(s, op)->is_ok)
         return false;
     Etcdserverpb__AuthenticateResponse *r = etcdserverpb__authenticate_response__unpack(
@@ -33,6 +36,11 @@ static bool login(struct scenario_run *s, uint32_t node, char *name, char token[
     etcdserverpb__authenticate_response__free_unpacked(r, NULL);
     s->token = token;
     return true;
+}
+
+static bool login(struct scenario_run *s, uint32_t node, char *name, char token[TOKEN_BYTES])
+{
+    return login_await(s, login_begin(s, node, name), token);
 }
 
 void scenario_login(struct scenario_run *s, uint32_t node, bool as_root)
@@ -311,7 +319,7 @@ static void test_cold_read(struct scenario_run *s)
     for (int i = 0; i < TRIES_MAX && !scenario_has_failed(s); i++) {
         p->page_faults++;
         struct scenario_op *op = scenario_begin(s, node, "/etcdserverpb.KV/Range", &all.base);
-        if (scenario_delay_disk_job(s, node, 2000)) {
+        if (scenario_delay_job(s, node, IO_POOL_DISK, 2000)) {
             s->token = root_token;
             scenario_await(s, scenario_begin(s, node, forbid_path, &end.base));
             scenario_expect(s, scenario_await(s, op)->status == GRPC_PERMISSION_DENIED,
@@ -549,6 +557,31 @@ static void test_password_changed(struct scenario_run *s)
                     "a write with the old token took effect");
 }
 
+/* etcd's Go client gives up a watch if the token that it has just received is rejected. */
+static void test_password_set_again(struct scenario_run *s)
+{
+    static char token[TOKEN_BYTES];
+    Etcdserverpb__AuthUserChangePasswordRequest change =
+        ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT;
+    change.name = change.password = guest_name;
+    scenario_start(s);
+    scenario_enable_auth(s);
+    allow(s);
+    scenario_heal(s);
+    uint32_t node = scenario_other(s, scenario_leader(s), SCENARIO_NO_NODE);
+    if (!login(s, scenario_leader(s), root_name, token))
+        return;
+    struct scenario_op *op = login_begin(s, node, guest_name);
+    if (!scenario_delay_job(s, node, IO_POOL_PASSWORD, 2000))
+        return;
+    s->token = token;
+    call_leader(s, "/etcdserverpb.Auth/UserChangePassword", &change.base);
+    scenario_expect(s, login_await(s, op, token), "the login failed");
+    const struct scenario_response *a =
+        scenario_await(s, scenario_begin_put(s, node, GUEST_PREFIX, "v"));
+    scenario_expect(s, a->is_ok, "the new token was rejected: %s", a->text);
+}
+
 /* Requests that a partitioned member has admitted wait for the leader. By the time they continue,
  * authentication is enabled. */
 static void test_late_admin(struct scenario_run *s)
@@ -682,6 +715,8 @@ const struct scenario scenarios_of_users[] = {
       .nodes = 3 },
     { "password-changed", "an invalidated token cannot write through a stale follower",
       test_password_changed, .nodes = 3 },
+    { "password-set-again", "a login during which the password is set again gets a valid token",
+      test_password_set_again, .nodes = 3 },
     { "late-admin", "any request that has waited is authorised again", test_late_admin,
       .nodes = 3 },
     { "permission-revoked",
