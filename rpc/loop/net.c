@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "rpc/loop/internal.h"
+#include "rpc/loop/keepalive.h"
 
 #ifndef SO_BUF_LOCK /* musl takes no constants from the kernel's headers */
 #define SO_BUF_LOCK 72
@@ -29,10 +30,6 @@ static bool option_set(int fd, int level, int name, int value)
 {
     return setsockopt(fd, level, name, &value, sizeof value) == 0;
 }
-
-/* NATs and firewalls silently drop a connection that has been idle for minutes, and most clients
- * send no pings. TCP keepalive prevents that (L2), and detects a dead host after two minutes. */
-enum { KEEPALIVE_IDLE_S = 30, KEEPALIVE_INTERVAL_S = 10, KEEPALIVE_PROBES = 9 };
 
 /* An accepted socket inherits these from its listener. */
 static bool options_set(int fd)

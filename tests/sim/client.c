@@ -316,6 +316,7 @@ static void call_reset(struct sim_client *c, struct sim_call *call)
     call->stream_id = 0;
     call->sent_bytes = call->is_framed ? GRPC_PREFIX_BYTES : 0;
     call->grpc_status = -1;
+    call->reset_code = 0;
     call->too_large = false;
     call->reply_size = 0;
     call->response = slice_of(NULL, 0);
@@ -341,6 +342,18 @@ bool sim_client_call(struct sim_client *c, struct sim_call *call)
         flush(c);
     }
     return true;
+}
+
+void sim_call_send(struct sim_call *call, struct slice request)
+{
+    ASSERT(call->stays_open && sim_call_is_sent(call));
+    call->request = request;
+    call->sent_bytes = GRPC_PREFIX_BYTES;
+    if (call->stream_id == 0)
+        return;
+    IGNORE(nghttp2_session_resume_data(call->client->session, call->stream_id) != 0,
+           "the stream was not waiting for data");
+    flush(call->client);
 }
 
 void sim_client_move(struct sim_client *c)

@@ -39,6 +39,7 @@ struct sim_call {
     const char *path;     /* "/etcdserverpb.KV/Put"; static */
     struct slice request; /* the packed message */
     bool is_framed;       /* request holds any number of messages, each with its gRPC prefix */
+    bool stays_open;      /* more requests may follow (sim_call_send); needs is_framed */
     const char *token;    /* auth token; NULL: none */
     uint32_t timeout_ms;  /* > 0 */
     sim_call_fn *done;
@@ -52,6 +53,7 @@ struct sim_call {
     enum grpc_status status;        /* GRPC_UNAVAILABLE if no server sent one */
     char text[SIM_CALL_TEXT_BYTES]; /* grpc-message, undecoded; truncated if too long */
     struct slice response;          /* only with GRPC_OK */
+    uint32_t reset_code;            /* of the server's RST_STREAM; 0: none */
 
     /* Private to the client. */
     struct sim_client *client;
@@ -88,6 +90,12 @@ struct sim_client *sim_client_open(const struct sim_client_options *options);
 /* Starts a call. Returns false, and never runs `done`, if calls_max are in flight or the client is
  * closing. */
 bool sim_client_call(struct sim_client *c, struct sim_call *call) MUST_USE;
+
+/* Returns true if the whole request may have reached a server. */
+bool sim_call_is_sent(const struct sim_call *call);
+
+/* Replaces the request of a call that stays open, once the previous one is sent. */
+void sim_call_send(struct sim_call *call, struct slice request);
 
 /* Finishes the calls in flight as unknown or not sent, then frees the client and runs `fn`. */
 void sim_client_close(struct sim_client *c, void (*fn)(void *owner), void *owner);

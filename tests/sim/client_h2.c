@@ -45,6 +45,8 @@ static ssize_t on_read(nghttp2_session *session, int32_t stream_id, uint8_t *to,
         call->sent_bytes += part;
         filled += part;
     }
+    if (call->stays_open)
+        return filled > 0 ? (ssize_t)filled : NGHTTP2_ERR_DEFERRED;
     if (sim_call_is_sent(call))
         *flags |= NGHTTP2_DATA_FLAG_EOF;
     return (ssize_t)filled;
@@ -142,8 +144,13 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id, c
 
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *owner)
 {
-    (void)session;
     struct sim_client *c = owner;
+    struct sim_call *call = call_of(session, frame->hd.stream_id);
+    if (call && frame->hd.type == NGHTTP2_RST_STREAM)
+        call->reset_code = frame->rst_stream.error_code;
+    if (call && call->stays_open && frame->hd.type == NGHTTP2_HEADERS && call->grpc_status >= 0)
+        return nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, call->stream_id,
+                                         NGHTTP2_NO_ERROR);
     if (frame->hd.type == NGHTTP2_GOAWAY)
         c->goaway = true; /* nghttp2 closes later streams as refused */
     return 0;

@@ -69,9 +69,6 @@ bool sim_h2_is_over(const struct sim_client *c);
 /* Resets the call's stream and detaches the call from it. */
 void sim_h2_cancel(struct sim_client *c, struct sim_call *call);
 
-/* Returns true if the whole request may have reached a server. */
-bool sim_call_is_sent(const struct sim_call *call);
-
 /* Moves the call to c->finished. */
 void sim_call_finish(struct sim_call *call, enum sim_outcome outcome);
 

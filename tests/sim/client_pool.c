@@ -30,7 +30,7 @@ void client_pool_add(struct client_pool *f, struct pool_client *c,
         .connect_timeout_ms = 1000,
         .pause_min_ms = 20,
         .pause_max_ms = 500,
-        .calls_max = 1,
+        .calls_max = 1 + options->extra_calls,
         .response_bytes_max = options->response_bytes_max,
         .window_bytes = options->window_bytes,
     });

@@ -1,4 +1,4 @@
-/* client_pool.h: manages a group of simulated clients of one kind. Each client has at most one call
+/* client_pool.h: manages a group of simulated clients of one kind. Each client usually has one call
  * in flight, and a timer for the next one.
  *
  * Each kind of client embeds these structures as the first field of its own. The pool and its
@@ -34,6 +34,7 @@ struct pool_client_options {
     uint32_t first, node_count;  /* the members that they connect to */
     uint32_t response_bytes_max; /* as in struct sim_client_options */
     uint32_t window_bytes;
+    uint32_t extra_calls;        /* in flight besides `call`; the client owns them */
     void (*begin)(void *client); /* runs after each pause */
 };
 

@@ -27,6 +27,7 @@ static const char *const texts[EXEMPT_KINDS] = {
     [EXEMPT_MAJORITY_NEW_CLUSTER] = "L1: a new cluster was spared repository faults",
     [EXEMPT_MAJORITY_SUSPENDED] =
         "L1: a cluster was fenced, new, without its lease or changing members",
+    [EXEMPT_WATCH_COMPACTED] = "L2: a watch ended because its next revision was compacted",
     [EXEMPT_RESTORE_UNCOMPARED] = "archive: a restored state had no known hash to compare with",
     [EXEMPT_SNAPSHOTS_DISJOINT] =
         "snapshots: two were not compared, because they share no revision",

@@ -7,7 +7,9 @@
 #include "tests/sim/canary.h"
 #include "tests/sim/check.h"
 #include "tests/sim/exempt.h"
+#include "tests/sim/lease_holders.h"
 #include "tests/sim/majority_internal.h"
+#include "tests/sim/watchers.h"
 
 enum {
     STEP_US = 50000,
@@ -25,9 +27,11 @@ enum {
 
 struct checker {
     struct majority m;
-    struct canaries *canaries; /* NULL: closed */
-    uint64_t fast_us;          /* when all members were last fast enough, or the phase began */
-    uint64_t gap_us_max;       /* between two successes of a canary */
+    struct canaries *canaries;
+    struct watchers *watchers;
+    struct lease_holders *holders;
+    uint64_t fast_us;    /* when all members were last fast enough, or the phase began */
+    uint64_t gap_us_max; /* between two successes of a canary */
 };
 
 /* ---- the bounds ---- */
@@ -169,12 +173,26 @@ static bool has_served_since(const struct checker *c, uint32_t node, uint64_t si
            canaries_status(c->canaries, node, CANARY_READ).ok_us > since_us;
 }
 
+/* Returns true if the long-lived clients are being served. They report a loss themselves. */
+static bool check_long_lived(struct checker *c, int64_t revision, uint64_t deadline_us)
+{
+    bool has_events = watchers_have_reached(c->watchers, revision);
+    bool are_served = has_events && lease_holders_have_renewed(c->holders, 0);
+    if (!are_served && c->m.o.sim->now_us > deadline_us)
+        sim_fail(c->m.o.sim, "L2: %s; majority %x; %s",
+                 has_events ? "a lease was never granted" : "a watch has gone silent", c->m.nodes,
+                 c->m.faults);
+    return are_served;
+}
+
 /* Returns the outcome. The phase ends only while every member is serving at the required speed, so
  * an outage or slowdown that begins late is held to its bound too. */
 static const char *observe(struct checker *c)
 {
     struct sim *sim = c->m.o.sim;
     uint64_t until_us = sim->now_us + c->gap_us_max + WATCH_US;
+    int64_t revision = 0; /* at until_us */
+    bool has_kept = false;
     for (bool is_done = false; !is_done && !sim->has_failed;) {
         region_turn(c->m.o.region);
         sim_run_until(sim, sim->now_us + STEP_US);
@@ -190,14 +208,18 @@ static const char *observe(struct checker *c)
         }
         if (is_fast)
             c->fast_us = sim->now_us;
-        is_done = is_fast && has_served;
+        if (sim->now_us <= until_us)
+            revision = sim_check_changes(sim)->revision;
+        else if (!has_kept)
+            has_kept = check_long_lived(c, revision, until_us + 2 * c->gap_us_max);
+        is_done = is_fast && has_served && has_kept;
     }
     return sim->has_failed ? "failed" : "served";
 }
 
-static void on_canaries_closed(void *owner)
+static void on_closed(void *owner)
 {
-    ((struct checker *)owner)->canaries = NULL;
+    --*(int *)owner;
 }
 
 void majority_check(const struct majority_options *options)
@@ -215,11 +237,16 @@ void majority_check(const struct majority_options *options)
     c.canaries =
         canaries_open(sim, c.m.nodes, CANARY_PAUSE_MS + options->timing->fsync_us_max / 1000,
                       (uint32_t)(c.gap_us_max / 1000));
+    c.watchers = watchers_open_long_lived(sim, c.m.nodes);
+    c.holders = lease_holders_open(sim, c.m.nodes, lease_holders_ttl_s(c.gap_us_max));
     tally_add(options->tally, "majority: outcome: %s", observe(&c));
     if (sim->has_failed)
         return;
-    canaries_close(c.canaries, on_canaries_closed, &c);
-    while (c.canaries && !sim->has_failed)
+    int open_count = 3;
+    canaries_close(c.canaries, on_closed, &open_count);
+    watchers_close(c.watchers, on_closed, &open_count);
+    lease_holders_close(c.holders, on_closed, &open_count);
+    while (open_count > 0 && !sim->has_failed)
         sim_run_until(sim, sim->now_us + STEP_US);
     majority_faults_end(&c.m);
 }

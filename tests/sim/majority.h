@@ -4,7 +4,8 @@
  * The faults outside it last for the whole phase: either those that the fault phase has left, or
  * new ones (majority_faults.c). Every member of the majority must then keep completing writes and
  * linearizable reads, and its median write latency must come within a limit. Both bounds derive
- * from the simulated links and disks, not from anything that the members measure.
+ * from the simulated links and disks, not from anything that the members measure. Long-lived
+ * clients of those members must keep their watches and leases throughout (L2).
  *
  * Thread: the simulator's, but not from within an event. */
 #ifndef TESTS_SIM_MAJORITY_H

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
+#include "rpc/loop/keepalive.h"
 #include "rpc/wire/addr.h"
 #include "tests/sim/net_internal.h"
 
@@ -111,16 +113,43 @@ void sim_conn_free_if_done(struct sim_conn *c)
         conn_free(c);
 }
 
+static void conn_reset(struct sim_conn *c)
+{
+    sim_sock_break(&c->ends[0], -ECONNRESET);
+    sim_sock_break(&c->ends[1], -ECONNRESET);
+}
+
 void sim_net_reset(struct sim_net *net, uint32_t a, uint32_t b)
 {
     for (struct list *at = net->conns.next; at != &net->conns; at = at->next) {
         struct sim_conn *c = LIST_ENTRY(at, struct sim_conn, link);
         bool is_between = (c->ends[0].host == a && c->ends[1].host == b) ||
                           (c->ends[0].host == b && c->ends[1].host == a);
-        if (!is_between || c->phase != CONN_UP)
+        if (is_between && c->phase == CONN_UP)
+            conn_reset(c);
+    }
+}
+
+void sim_net_reset_dialled(struct sim_net *net, uint32_t from, uint32_t to)
+{
+    for (struct list *at = net->conns.next; at != &net->conns; at = at->next) {
+        struct sim_conn *c = LIST_ENTRY(at, struct sim_conn, link);
+        if (c->ends[0].host == from && c->ends[1].host == to && c->phase == CONN_UP)
+            conn_reset(c);
+    }
+}
+
+void sim_net_expire_idle(struct sim_net *net, enum sim_middlebox kind, uint64_t timeout_us)
+{
+    for (struct list *at = net->conns.next; at != &net->conns; at = at->next) {
+        struct sim_conn *c = LIST_ENTRY(at, struct sim_conn, link);
+        uint64_t active_us = max_u64(c->flows[0].last_us, c->flows[1].last_us);
+        if (c->phase != CONN_UP || net->sim->now_us < active_us + timeout_us)
             continue;
-        sim_sock_break(&c->ends[0], -ECONNRESET);
-        sim_sock_break(&c->ends[1], -ECONNRESET);
+        if (kind == MIDDLEBOX_PROXY)
+            conn_reset(c);
+        else if (timeout_us <= (uint64_t)KEEPALIVE_IDLE_S * 1000000)
+            c->is_forgotten = true;
     }
 }
 

@@ -48,6 +48,16 @@ struct sim_link *sim_net_link(struct sim_net *net, uint32_t from, uint32_t to);
 
 /* Resets the established connections between two hosts, at both ends. */
 void sim_net_reset(struct sim_net *net, uint32_t a, uint32_t b);
+/* The same, for only those that `from` has initiated. */
+void sim_net_reset_dialled(struct sim_net *net, uint32_t from, uint32_t to);
+
+enum sim_middlebox {
+    MIDDLEBOX_PROXY, /* counts only data as activity, and resets both ends */
+    MIDDLEBOX_NAT,   /* also counts the members' TCP keepalives, and silently drops later packets */
+};
+
+/* Applies a middlebox's idle timeout to all connections, once. */
+void sim_net_expire_idle(struct sim_net *net, enum sim_middlebox kind, uint64_t timeout_us);
 
 /* ---- socket calls (proc.c) ---- */
 

@@ -62,6 +62,7 @@ struct sim_conn {
     enum sim_conn_phase phase;
     uint16_t port;
     uint32_t tries;
+    bool is_forgotten; /* by a NAT */
     struct sim_op *connect;
     struct event syn;
 };

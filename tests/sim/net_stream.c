@@ -154,7 +154,7 @@ void sim_flow_arrive(void *owner)
         event_set(&net->sim->events, &w->arrival, l->clogged_until_us);
         return;
     }
-    bool is_unresponsive = !net->sim->hosts[to->host].has_power;
+    bool is_unresponsive = !net->sim->hosts[to->host].has_power || w->conn->is_forgotten;
     if (is_unresponsive || !sim_link_passes(net, from->host, to->host) ||
         (!to->is_open && !sim_link_passes(net, to->host, from->host))) {
         flow_retry(w);

@@ -46,6 +46,7 @@ extern const struct scenario scenarios_of_incidents[];
 extern const struct scenario scenarios_of_integrity[];
 extern const struct scenario scenarios_of_leases[];
 extern const struct scenario scenarios_of_locks[];
+extern const struct scenario scenarios_of_long_lived[];
 extern const struct scenario scenarios_of_members[];
 extern const struct scenario scenarios_of_moves[];
 extern const struct scenario scenarios_of_operators[];

@@ -11,6 +11,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/client_pool.h"
 #include "tests/sim/exempt.h"
+#include "tests/sim/go_stream.h"
 #include "watch.pb-c.h"
 
 enum {
@@ -22,12 +23,18 @@ enum {
     PAUSE_MS_MAX = 3000,
     PAST_REVISIONS = 200,
     SLOW_WINDOW_BYTES = 2000,
-    MESSAGE_BYTES = 200,
+    GO_WINDOW_BYTES = 65535, /* grpc-go's initial window */
+    MESSAGE_BYTES = 300,
+    TICK_MS_MAX = 600, /* between the requests of a long-lived watcher */
+    SECOND_WATCH_ID = 1000,
 };
 
 struct sim_watcher {
     struct pool_client base;
     struct watchers *all;
+    uint32_t first_node;
+    struct go_stream stream; /* only if it is long-lived */
+    bool has_second_watch;
     uint8_t request[REQUEST_BYTES];
     uint8_t keys[2][KEY_BYTES_MAX];
     struct key_range range;
@@ -73,8 +80,9 @@ PRINTF_FORMAT(2, 3) static void watch_fail(struct sim_watcher *w, const char *fo
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    sim_fail(w->all->pool.sim, "watch %u, next revision %" PRId64 ", on %s: %s", w->base.number,
-             w->next, w->all->pool.sim->hosts[sim_client_endpoint(w->base.client)].name, text);
+    sim_fail(
+        w->all->pool.sim, "watch %u, next revision %" PRId64 ", on %s: %s", w->base.number, w->next,
+        w->all->pool.sim->hosts[w->first_node + sim_client_endpoint(w->base.client)].name, text);
 }
 
 static struct kv_record record_of(const Mvccpb__KeyValue *kv, struct kv_revision mod)
@@ -148,6 +156,7 @@ static void take_compaction(struct sim_watcher *w, int64_t compact_revision)
 {
     if (compact_revision <= w->next)
         watch_fail(w, "wrongly cancelled by a compaction at %" PRId64, compact_revision);
+    exempt_count(EXEMPT_WATCH_COMPACTED);
     w->next = compact_revision;
 }
 
@@ -156,10 +165,15 @@ static void on_message(void *owner, struct slice message)
     struct sim_watcher *w = owner;
     Etcdserverpb__WatchResponse *r =
         etcdserverpb__watch_response__unpack(NULL, message.size, message.data);
-    bool is_refused =
-        r && r->canceled && r->compact_revision == 0 && sim_token(w->all->pool.sim) != NULL;
+    bool is_refused = r && r->canceled && r->compact_revision == 0;
+    bool has_shared_token = !w->stream.client && sim_token(w->all->pool.sim) != NULL;
     bool is_of_stream = r && r->watch_id == -1 && r->n_events == 0 && w->is_created;
-    if (is_refused) { /* the token had expired, or there was none yet */
+    if (r && w->stream.client && r->watch_id == SECOND_WATCH_ID) {
+        if (r->n_events > 0 || r->cancel_reason[0] != '\0')
+            watch_fail(w, "L2: invalid response for the second watch: %s", r->cancel_reason);
+    } else if (is_refused && !has_shared_token) {
+        watch_fail(w, "L2: %s: %s", r->created ? "refused" : "cancelled", r->cancel_reason);
+    } else if (is_refused) { /* the token had expired, or there was none yet */
         exempt_count(EXEMPT_WATCH_REFUSED);
         w->is_over = true;
         sim_client_move(w->base.client);
@@ -185,10 +199,17 @@ static void on_message(void *owner, struct slice message)
 
 /* ---- streams ---- */
 
+static void check_end(void *owner, struct sim_call *call)
+{
+    if (go_stream_halts_watches(call))
+        watch_fail(owner, "L2: the Go client would not retry %s after %s \"%s\", reset code %u",
+                   call->path, grpc_status_name(call->status), call->text, call->reset_code);
+}
+
 static void on_done(void *owner, struct sim_call *call)
 {
     struct sim_watcher *w = owner;
-    (void)call;
+    check_end(w, call);
     /* A member that sends nothing may have been removed. */
     if (w->next == w->opened_at || prng_below(&w->base.rng, 2) == 0)
         sim_client_move(w->base.client);
@@ -295,22 +316,82 @@ static void begin_first(void *owner)
     begin(w);
 }
 
+/* ---- long-lived streams ---- */
+
+static bool create_send(struct sim_watcher *w, Etcdserverpb__WatchCreateRequest *create)
+{
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = create;
+    return go_stream_send(&w->stream, &(const ProtobufCMessage *){ &request.base }, 1);
+}
+
+static void on_opened(void *owner)
+{
+    struct sim_watcher *w = owner;
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    create.key = pb_of(w->range.start);
+    create.range_end = pb_of(slice_of("", w->range.is_open));
+    create.start_revision = w->next;
+    create.prev_kv = w->wants_prev;
+    w->is_created = w->is_over = w->has_second_watch = false;
+    ASSERT(create_send(w, &create));
+}
+
+static void second_watch_toggle(struct sim_watcher *w)
+{
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    Etcdserverpb__WatchCancelRequest cancel = ETCDSERVERPB__WATCH_CANCEL_REQUEST__INIT;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    create.watch_id = cancel.watch_id = SECOND_WATCH_ID;
+    create.key = pb_of(slice_of_text("never written"));
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST;
+    request.cancel_request = &cancel;
+    if (!w->has_second_watch)
+        w->has_second_watch = create_send(w, &create);
+    else if (go_stream_send(&w->stream, &(const ProtobufCMessage *){ &request.base }, 1))
+        w->has_second_watch = false;
+}
+
+static void progress_request(struct sim_watcher *w)
+{
+    Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
+    request.progress_request = &progress;
+    IGNORE(go_stream_send(&w->stream, &(const ProtobufCMessage *){ &request.base }, 1),
+           "the server may slow the client down");
+}
+
+static void on_tick(void *owner)
+{
+    struct sim_watcher *w = owner;
+    go_stream_open(&w->stream);
+    pool_client_pause(&w->base, TICK_MS_MAX);
+    if (w->range.is_point || !w->is_created || w->is_over)
+        return;
+    if (prng_below(&w->base.rng, 2) == 0)
+        second_watch_toggle(w);
+    else
+        progress_request(w);
+}
+
 /* ---- lifecycle ---- */
 
 /* Adds a watcher that uses node_count members, starting at `first`. */
-static struct sim_watcher *watcher_add(struct watchers *all, uint32_t first, uint32_t node_count)
+static struct sim_watcher *watcher_add(struct watchers *all, uint32_t first, uint32_t node_count,
+                                       uint32_t window_bytes)
 {
-    uint32_t number = all->count++;
-    struct sim_watcher *w = &all->list[number];
+    struct sim_watcher *w = &all->list[all->count++];
     w->all = all;
-    client_pool_add(
-        &all->pool, &w->base,
-        &(struct pool_client_options){ .kind = 2,
-                                       .first = first,
-                                       .node_count = node_count,
-                                       .response_bytes_max = RESPONSE_BYTES_MAX,
-                                       .window_bytes = number % 4 == 3 ? SLOW_WINDOW_BYTES : 0,
-                                       .begin = begin_first });
+    w->first_node = first;
+    client_pool_add(&all->pool, &w->base,
+                    &(struct pool_client_options){ .kind = 2,
+                                                   .first = first,
+                                                   .node_count = node_count,
+                                                   .response_bytes_max = RESPONSE_BYTES_MAX,
+                                                   .window_bytes = window_bytes,
+                                                   .begin = begin_first });
     w->wants_puts = prng_below(&w->base.rng, 6) != 0;
     w->wants_deletes = !w->wants_puts || prng_below(&w->base.rng, 6) != 0;
     w->wants_prev = prng_below(&w->base.rng, 3) == 0;
@@ -320,15 +401,18 @@ static struct sim_watcher *watcher_add(struct watchers *all, uint32_t first, uin
 struct watchers *watchers_open(struct sim *sim, uint32_t count)
 {
     struct watchers *all = client_pool_open(sim, sizeof *all + count * sizeof all->list[0]);
-    for (uint32_t i = 0; i < count; i++)
-        pool_client_pause(&watcher_add(all, 0, sim->options.node_count)->base, PAUSE_MS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        struct sim_watcher *w =
+            watcher_add(all, 0, sim->options.node_count, i % 4 == 3 ? SLOW_WINDOW_BYTES : 0);
+        pool_client_pause(&w->base, PAUSE_MS_MAX);
+    }
     return all;
 }
 
 struct watchers *watchers_open_at(struct sim *sim, uint32_t node, int64_t revision)
 {
     struct watchers *all = client_pool_open(sim, sizeof *all + sizeof all->list[0]);
-    struct sim_watcher *w = watcher_add(all, node, 1);
+    struct sim_watcher *w = watcher_add(all, node, 1, 0);
     w->range = (struct key_range){ .start = slice_of_text("!"), .is_open = true };
     w->wants_puts = true;
     w->wants_deletes = true;
@@ -336,6 +420,43 @@ struct watchers *watchers_open_at(struct sim *sim, uint32_t node, int64_t revisi
     timer_init(&w->base.timer, begin, w);
     begin(w);
     return all;
+}
+
+static void long_lived_add(struct watchers *all, uint32_t node, struct key_range range)
+{
+    struct sim_watcher *w = watcher_add(all, node, 1, GO_WINDOW_BYTES);
+    w->range = range;
+    w->wants_puts = w->wants_deletes = w->wants_prev = true;
+    w->stream = (struct go_stream){ .client = &w->base,
+                                    .path = "/etcdserverpb.Watch/Watch",
+                                    .opened = on_opened,
+                                    .message = on_message,
+                                    .ended = check_end };
+    timer_init(&w->base.timer, on_tick, w);
+    on_tick(w);
+}
+
+struct watchers *watchers_open_long_lived(struct sim *sim, uint32_t nodes)
+{
+    struct watchers *all =
+        client_pool_open(sim, sizeof *all + 2 * SIM_NODES_MAX * sizeof all->list[0]);
+    for (uint32_t i = 0; i < sim->options.node_count; i++) {
+        if (!(nodes & 1u << i))
+            continue;
+        long_lived_add(all, i, (struct key_range){ .start = slice_of_text("!"), .is_open = true });
+        long_lived_add(all, i, key_range_point(slice_of_text(WATCHERS_QUIET_KEY)));
+    }
+    return all;
+}
+
+bool watchers_have_reached(const struct watchers *all, int64_t revision)
+{
+    for (struct pool_client *c = all->pool.first; c; c = c->next) {
+        struct sim_watcher *w = (struct sim_watcher *)c;
+        if (!w->is_created || (due(w) && due(w)->mod.main <= revision))
+            return false;
+    }
+    return true;
 }
 
 bool watchers_have_begun(const struct watchers *all)
