@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 
+import sessions
 from harness.cluster import BUILD
 
 LOAD = os.path.join(BUILD, "jepsen", "load")
@@ -28,6 +29,8 @@ WORKLOADS = {
     "lease": Workload("lease", "expiry that is early by less than one request's latency"),
     "permission": Workload("permission", "errors in requests that overlap a permission change"),
 }
+if os.path.exists(LOAD_GO):  # it has no other client
+    WORKLOADS["session"] = Workload(None, "a watch that goes silent, and a lease that is lost during an outage")
 PORCUPINE_MODELS = {"register", "txn"}
 GO_WORKLOADS = {"register", "set", "watch", "lock", "election", "unique"}
 
@@ -41,7 +44,7 @@ class Clients:
     def __init__(self, testbed, name, epoch_ns, seed=1, pace_ms=1, has_go=False):
         self.name = name
         self.history = os.path.join(testbed.directory, f"{name}.edn")
-        self.is_go = has_go and name in GO_WORKLOADS and os.path.exists(LOAD_GO)
+        self.is_go = name == "session" or (has_go and name in GO_WORKLOADS and os.path.exists(LOAD_GO))
         self.process = subprocess.Popen(
             [*testbed.network.at(testbed.client_host), LOAD_GO if self.is_go else LOAD, name,
              testbed.all_endpoints, str(WORKERS), str(CALL_TIMEOUT_MS), str(pace_ms), str(seed),
@@ -62,8 +65,12 @@ class Clients:
         assert self.process.returncode == 0, f"{self.name}: load exited with status {self.process.returncode}"
         return json.loads(out)
 
-    def check(self):
+    def check(self, outages=()):
         """Checks the history with holdfast-check, and with Porcupine if it supports the model."""
+        if self.name == "session":
+            with open(self.history, encoding="utf-8") as file:
+                yield CheckResult(self.name, *sessions.check(file, outages))
+            return
         model = WORKLOADS[self.name].model
         checkers = [[CHECK, "--model", model]]
         if model in PORCUPINE_MODELS and os.path.exists(PORCUPINE):

@@ -10,6 +10,7 @@ import tempfile
 import time
 import traceback
 
+import sessions
 import timeline
 import users
 from clients import Clients
@@ -46,6 +47,7 @@ class Trial:
             self.testbed.network.spread(range(1, self.testbed.client_host), seed)
         self.usage = Usage()
         self.events = []
+        self.outages = []  # (begin, end) in seconds: some member may have been outside a healthy majority
         self.hashes = {}
         self.result = None
         self.failures = []
@@ -73,6 +75,7 @@ class Trial:
     def faults_run(self, names):
         """Injects the faults together for a few seconds, heals them, and waits for recovery."""
         begun = []
+        begin_s = self.now_s()
         with contextlib.ExitStack() as stack:
             for name in names:
                 what = stack.enter_context(FAULTS[name](self.testbed, self.rng))
@@ -81,6 +84,8 @@ class Trial:
             hold_for(self.rng.uniform(2, 6))
         self.events += [Event(at, self.now_s(), name, what) for at, name, what in begun]
         self.heal()
+        if not sessions.HARMLESS.issuperset(names):
+            self.outages.append((begin_s, self.now_s()))
         hold_for(self.rng.uniform(1, 3))
 
     def heal(self):
@@ -139,7 +144,7 @@ class Trial:
             self.failures += self.recovery.check(self.testbed, revision, self.hashes)
 
     def check(self, clients):
-        checked = [j for c in clients for j in c.check()]
+        checked = [j for c in clients for j in c.check(self.outages)]
         self.failures += [f"{j.workload}: {j.text}" for j in checked if j.verdict.isupper()]
         self.failures += [f"leaders: {' and '.join(names)} led in term {term}"
                           for term, names in self.testbed.duplicate_leaders().items()]

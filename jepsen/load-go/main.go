@@ -40,6 +40,7 @@ var workloads = map[string]workload{
 	"election": {step: electionStep},
 	"lock":     {step: lockStep},
 	"register": {step: registerStep},
+	"session":  {step: sessionStep},
 	"set":      {setStep, setFinish},
 	"unique":   {step: uniqueStep},
 	"watch":    {watchStep, watchFinish},
@@ -61,6 +62,7 @@ type worker struct {
 	rng        *rand.Rand
 	f, invoked string
 	watcher    *watcher
+	session    session
 }
 
 // number returns a unique number, starting at 1.

@@ -1,8 +1,11 @@
 """Network partitions and degraded links."""
 
+import subprocess
+
 from testbed import hold_for
 from nemesis import fault, hosts, names, some
 
+RESETS = 4
 HANDOVER_S = 3  # for which a leader must be worse than another voter before it hands over
 ENTRIES_DELAY_MS = 300  # time for an offer and then a whole read, at the longest round trip of --wan
 
@@ -136,4 +139,20 @@ def slow_links(testbed, rng):
     nodes = some(rng, testbed.nodes)
     testbed.network.between(hosts(nodes), hosts(testbed.nodes), kbit=10000)
     yield f"10 Mbit/s at {names(nodes)}"
+    testbed.network.heal()
+
+
+@fault
+def reset_one_way(testbed, rng):
+    """Repeatedly resets the peer connections that the leader has dialled, but not those that it has accepted. The
+    delay keeps responses in flight."""
+    one = testbed.leaders()[:1] or some(rng, testbed.nodes, 1)
+    testbed.network.between(hosts(testbed.nodes), hosts(testbed.nodes), delay_ms=30)
+    count = 0
+    for _ in range(RESETS):
+        done = subprocess.run([*testbed.network.at(one[0].number), "ss", "-HKt", "state", "established", "dport", "=",
+                               "2380"], capture_output=True)
+        count += len(done.stdout.splitlines())
+        hold_for(rng.uniform(1, 2))
+    yield f"{count} connections of {names(one)}"
     testbed.network.heal()
