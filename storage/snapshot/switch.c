@@ -56,7 +56,7 @@ static int files_remove(const char *path)
     struct dirent *entry;
     while (code == 0 && (entry = readdir(dir)) != NULL) {
         bool is_dots = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
-        if (!is_dots && unlinkat(dirfd(dir), entry->d_name, 0) != 0)
+        if (!is_dots && unlinkat(dirfd(dir), entry->d_name, 0) != 0 && errno != ENOENT)
             code = errno;
     }
     closedir(dir);
@@ -87,7 +87,7 @@ enum store_err store_dir_rename(const char *data_dir, const char *from, const ch
 
 /* ---- the switch ---- */
 
-enum store_err store_switch(const char *data_dir)
+enum store_err store_switch_keep_old(const char *data_dir)
 {
     enum store_err err = STORE_OK;
     if (dir_exists(data_dir, STORE_DIR_NEW)) {
@@ -97,6 +97,12 @@ enum store_err store_switch(const char *data_dir)
         if (err == STORE_OK)
             err = store_dir_rename(data_dir, STORE_DIR_NEW, STORE_DIR);
     }
+    return err;
+}
+
+enum store_err store_switch(const char *data_dir)
+{
+    enum store_err err = store_switch_keep_old(data_dir);
     return err == STORE_OK ? store_dir_remove(data_dir, STORE_DIR_OLD) : err;
 }
 
@@ -172,11 +178,13 @@ enum store_err store_switch_recover(const char *data_dir, const struct store_opt
 enum store_err store_quarantine(const char *data_dir)
 {
     enum store_err err = store_dir_remove(data_dir, STORE_DIR_NEW);
+    if (err == STORE_OK) /* first, or recovery could take it for the missing store */
+        err = store_dir_remove(data_dir, STORE_DIR_OLD);
     if (err == STORE_OK && dir_exists(data_dir, STORE_DIR))
         err = dir_exists(data_dir, STORE_DIR_QUARANTINE)
                   ? store_dir_remove(data_dir, STORE_DIR)
                   : store_dir_rename(data_dir, STORE_DIR, STORE_DIR_QUARANTINE);
-    return err == STORE_OK ? store_dir_remove(data_dir, STORE_DIR_OLD) : err;
+    return err;
 }
 
 enum store_err store_quarantine_remove(const char *data_dir)

@@ -38,8 +38,12 @@ enum { STORE_PATH_BYTES_MAX = 4096 };
  * makes a majority quarantine their stores, these can be put back into use. */
 #define STORE_DIR_QUARANTINE "store.lost"
 
-/* Performs step 3, or resumes it after a crash. store.new must not be open. */
+/* Performs step 3, or resumes it after a crash. No store may be open. */
 enum store_err store_switch(const char *data_dir) MUST_USE;
+
+/* Like store_switch, while the previous store is still open. The caller removes store.old after
+ * closing it, since NFS and FUSE cannot delete a directory that has an open file. */
+enum store_err store_switch_keep_old(const char *data_dir) MUST_USE;
 
 enum store_switch_outcome {
     STORE_SWITCH_NONE,      /* there was nothing to do */

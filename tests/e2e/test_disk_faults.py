@@ -297,3 +297,27 @@ def test_system_calls_fail_under_load(call, error, victim_count, duration):
             settle(cluster, writers)
         if call in ("open", "make") and error in ("EMFILE", "ENFILE", "ENOMEM") and duration == "once":
             assert supervisor.exits == 0
+
+
+def test_snapshots_and_repairs_work_where_open_files_cannot_be_removed():
+    flags = ["--snapshot-count=2", "--snapshot-catchup-entries=2"]
+    with FaultFs(hide_open=True) as disk, Cluster(3, flags) as cluster:
+        *others, late = cluster.nodes
+        late.data_dir = os.path.join(disk.mount, late.name)
+        cluster.start()
+        late.stop()
+        for node in others * 3:  # the log is retained in whole flushes
+            with Client(node.endpoint) as client:
+                for _ in range(20):
+                    client.put(b"k", bytes(10000))
+            flush(node)
+        for node in others:  # or they could serve it from their in-memory log
+            node.stop()
+        cluster.start()
+        late.wait_for("installed a snapshot")
+        wait_until(lambda: not os.path.exists(os.path.join(late.data_dir, "member/store.old/db")))
+        flush(late)
+        late.stop()
+        with open(os.path.join(late.data_dir, "member/snap/db"), "r+b") as store:
+            store.write(bytes(1 << 16))
+        late.start().wait_for("repaired: the lost data has been restored")

@@ -1,4 +1,4 @@
-/* faultfs DIRECTORY MOUNTPOINT [--only-fsync]: a passthrough FUSE filesystem for fault injection.
+/* faultfs DIRECTORY MOUNTPOINT [OPTION]: a passthrough FUSE filesystem for fault injection.
  * Commands written to its file ".faults" make it block calls, fail them, or discard unsynced data.
  * It runs in the foreground, prints "mounted" when it is ready, and exits on unmount or SIGTERM.
  *
@@ -8,6 +8,7 @@
  *   echo 'cut n1*' >MOUNTPOINT/.faults                    (a power cut; kill the process first)
  *
  * With --only-fsync it ignores O_DSYNC and RWF_DSYNC, as virtiofs and fuse-overlayfs do.
+ * With --hide-open, an unlinked file stays in its directory until it is closed, as on NFS.
  *
  * rules.h and passthrough.h list the commands. O_DIRECT, io_uring, mmap and flock work as on other
  * filesystems. In particular, a held write stays in flight after its process is killed. */
@@ -37,8 +38,9 @@ static int serve(struct fuse *fuse)
 int main(int argc, char **argv)
 {
     bool is_only_fsync = argc == 4 && strcmp(argv[3], "--only-fsync") == 0;
-    if (argc != 3 && !is_only_fsync) {
-        fprintf(stderr, "usage: faultfs DIRECTORY MOUNTPOINT [--only-fsync]\n");
+    bool hides_open = argc == 4 && strcmp(argv[3], "--hide-open") == 0;
+    if (argc != 3 && !is_only_fsync && !hides_open) {
+        fprintf(stderr, "usage: faultfs DIRECTORY MOUNTPOINT [--only-fsync | --hide-open]\n");
         return 2;
     }
     int backing = open(argv[1], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -53,7 +55,7 @@ int main(int argc, char **argv)
     fuse_opt_free_args(&args);
     if (!fuse)
         return 1;
-    passthrough_setup(fuse, backing, !is_only_fsync);
+    passthrough_setup(fuse, backing, !is_only_fsync, hides_open);
     int rc = fuse_mount(fuse, argv[2]) == 0 ? serve(fuse) : 1;
     fuse_unmount(fuse);
     fuse_destroy(fuse);

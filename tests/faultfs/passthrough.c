@@ -19,10 +19,12 @@ enum { COMMAND_BYTES = 4096, WORDS_MAX = 8 };
 static struct fuse *mounted;
 static int backing = -1;
 static int durable_flags; /* of a write */
+static bool removes_open;
 
-void passthrough_setup(struct fuse *fuse, int backing_fd, bool honours_dsync)
+void passthrough_setup(struct fuse *fuse, int backing_fd, bool honours_dsync, bool hides_open)
 {
     mounted = fuse;
+    removes_open = !hides_open;
     backing = backing_fd;
     durable_flags = honours_dsync ? O_DSYNC : 0;
 }
@@ -294,7 +296,8 @@ static void *on_init(struct fuse_conn_info *connection, struct fuse_config *conf
 {
     connection->max_background = 1024; /* many calls may be held */
     config->attr_timeout = config->entry_timeout = config->negative_timeout = 0;
-    config->hard_remove = config->nullpath_ok = 1;
+    config->hard_remove = removes_open;
+    config->nullpath_ok = 1;
     config->use_ino = 1;
     puts("mounted");
     fflush(stdout);

@@ -16,6 +16,6 @@
 extern const struct fuse_operations passthrough_operations;
 
 /* Sets the backing directory. Call this before starting the FUSE loop. */
-void passthrough_setup(struct fuse *fuse, int backing_fd, bool honours_dsync);
+void passthrough_setup(struct fuse *fuse, int backing_fd, bool honours_dsync, bool hides_open);
 
 #endif

@@ -28,8 +28,8 @@ def why_unavailable():
 
 
 class FaultFs:
-    def __init__(self, directory=None, only_fsync=False):
-        """With only_fsync, the file system ignores O_DSYNC and RWF_DSYNC."""
+    def __init__(self, directory=None, only_fsync=False, hide_open=False):
+        """tests/faultfs/main.c describes the options."""
         reason = why_unavailable()
         if reason:
             pytest.skip(reason)
@@ -38,8 +38,8 @@ class FaultFs:
         self.mount = os.path.join(self.directory, "mount")
         os.mkdir(self.backing)
         os.mkdir(self.mount)
-        self.process = subprocess.Popen([PROGRAM, self.backing, self.mount, *["--only-fsync"] * only_fsync],
-                                        stdout=subprocess.PIPE)
+        options = ["--only-fsync"] * only_fsync + ["--hide-open"] * hide_open
+        self.process = subprocess.Popen([PROGRAM, self.backing, self.mount, *options], stdout=subprocess.PIPE)
         assert self.process.stdout.readline() == b"mounted\n", "faultfs cannot mount"
 
     def send(self, *commands):
