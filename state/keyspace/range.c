@@ -6,13 +6,11 @@
 #include "base/sort.h"
 #include "proto/field.h"
 #include "state/keyspace/key_range.h"
+#include "state/keyspace/top_n.h"
 
 /* A count step takes 0.1 us, and a typical count needs about a hundred. 16 of them are charged as
  * one read step. */
 enum { COUNT_STEPS_MAX = 2048, COUNT_STEPS_PER_STEP = 16 };
-
-/* Loading, decrypting, copying or comparing this much of a value takes about one step. */
-enum { VALUE_BYTES_PER_STEP = 4096 };
 
 static void key_value_init(Mvccpb__KeyValue *kv, const struct kv_record *record)
 {
@@ -94,6 +92,7 @@ struct scan_result {
     int64_t total;
     uint64_t bytes;         /* of the records taken, as range_split counts them */
     struct kv_batch *batch; /* during a scan: records after kvs whose values are not loaded */
+    struct top_n *top;      /* takes the records instead of kvs; NULL: none */
 };
 
 static bool request_has_filters(const Etcdserverpb__RangeRequest *r)
@@ -197,7 +196,7 @@ static uint64_t sort_steps(const struct scan_result *g)
         bytes += g->kvs[i]->value.len;
     uint64_t steps = 0;
     for (size_t sorted = 1; sorted < g->count; sorted *= 2)
-        steps += bytes / VALUE_BYTES_PER_STEP;
+        steps += bytes / RANGE_VALUE_BYTES_PER_STEP;
     return steps;
 }
 
@@ -271,7 +270,7 @@ static enum range_outcome gather_point(struct range_context *c, struct scan_resu
     if (!found)
         return RANGE_DONE;
     if (want_value)
-        range_steps_use(c, record.value_bytes / VALUE_BYTES_PER_STEP);
+        range_steps_use(c, record.value_bytes / RANGE_VALUE_BYTES_PER_STEP);
     g->total = 1;
     if (r->count_only || !request_matches(r, &record))
         return RANGE_DONE;
@@ -298,16 +297,23 @@ static enum range_outcome batch_load(struct range_context *c, struct scan_result
     return RANGE_DONE;
 }
 
+static enum range_outcome top_fail(const struct top_n *top, enum kv_err *ret_kv_err)
+{
+    return top->err == KV_OK ? RANGE_NO_STEPS : fail(top->err, ret_kv_err);
+}
+
 static inline enum range_outcome gather_record(struct range_context *c, struct scan_result *g,
                                                struct kv_cursor *cursor, struct kv_record *record,
                                                enum kv_err *ret_kv_err)
 {
+    if (g->top)
+        return top_n_offer(g->top, cursor, record) ? RANGE_DONE : top_fail(g->top, ret_kv_err);
     if (!request_needs_values(g->request)) {
         bool added = arena_copy(c->arena, record->key, &record->key) && record_add(c, g, record);
         return added ? RANGE_DONE : RANGE_TOO_LARGE;
     }
     /* Charge before the batch is loaded, so that the scan stops before it has too many values. */
-    range_steps_use(c, record->value_bytes / VALUE_BYTES_PER_STEP);
+    range_steps_use(c, record->value_bytes / RANGE_VALUE_BYTES_PER_STEP);
     enum kv_err err = kv_cursor_value_defer(cursor, c->arena, g->batch);
     if (err != KV_OK)
         return fail(err, ret_kv_err);
@@ -510,6 +516,39 @@ static enum range_outcome gather_mid_txn(struct range_context *c, struct scan_re
     return RANGE_DONE;
 }
 
+/* ---- a limit that applies after the sort ---- */
+
+static enum range_outcome top_load(struct range_context *c, struct scan_result *g,
+                                   enum kv_err *ret_kv_err)
+{
+    g->has_more = g->top->has_more;
+    g->count = g->top->count;
+    g->kvs = arena_alloc(c->arena, g->count * sizeof(Mvccpb__KeyValue *));
+    if (!g->kvs)
+        return RANGE_TOO_LARGE;
+    for (size_t i = g->count; i-- > 0;) {
+        struct kv_record record;
+        if (!top_n_pop(g->top, &record))
+            return top_fail(g->top, ret_kv_err);
+        g->kvs[i] = range_key_value(c->arena, &record);
+        if (!g->kvs[i])
+            return RANGE_TOO_LARGE;
+    }
+    return RANGE_DONE;
+}
+
+/* Sorts the outcome of a scan, and frees g->top. */
+static enum range_outcome sort_finish(struct range_context *c, struct scan_result *g,
+                                      enum range_outcome outcome, enum kv_err *ret_kv_err)
+{
+    if (!g->top)
+        return outcome == RANGE_DONE && !result_sort(c, g) ? RANGE_NO_STEPS : outcome;
+    if (outcome == RANGE_DONE && g->top->count > 0)
+        outcome = top_load(c, g, ret_kv_err);
+    top_n_done(g->top);
+    return outcome;
+}
+
 /* ---- the whole request ---- */
 
 /* Checks in the same order as etcd (mvcc/kvstore_txn.go). */
@@ -566,18 +605,23 @@ enum range_outcome range_execute(struct range_context *context,
     if (*ret_error != ETCD_OK)
         return RANGE_REFUSED;
     struct scan_result g = { .request = request, .wanted = SIZE_MAX };
-    if (request->limit > 0 && request_limits_scan(request))
+    struct top_n top;
+    if (request->limit > 0 && request_limits_scan(request)) {
         g.wanted =
             /* sorted, then truncated */
             (size_t)request->limit + !range_is_in_key_order(request);
+    } else if (request->limit > 0) {
+        top = (struct top_n){ .context = context, .request = request };
+        g.top = &top;
+    }
     enum range_outcome outcome = is_mid_txn ? gather_mid_txn(context, &g, ret_kv_err)
                                  : request->range_end.len == 0
                                      ? gather_point(context, &g, revision, ret_kv_err)
                                      : gather_range(context, &g, revision, ret_kv_err);
+    if (!range_is_in_key_order(request))
+        outcome = sort_finish(context, &g, outcome, ret_kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
-    if (!range_is_in_key_order(request) && !result_sort(context, &g))
-        return RANGE_NO_STEPS;
     *ret_response = assemble(context, &g);
     return *ret_response ? RANGE_DONE : RANGE_TOO_LARGE;
 }

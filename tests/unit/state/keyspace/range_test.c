@@ -497,3 +497,53 @@ Test(range, a_multi_batch_range_is_correct_for_any_limit)
         }
     }
 }
+
+/* ---- a limit after a sort ---- */
+
+/* The values differ only in their last byte, and many of them tie. */
+static int64_t similar_values_put(void)
+{
+    enum { KEYS = 1000 };
+    static uint8_t value[1000];
+    int64_t revision = kv_model_revision(model);
+    kv_view_close(view);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        value[sizeof value - 1] = (uint8_t)(i * 13);
+        struct kv_record record =
+            store_rig_record(long_key(i * 7 % KEYS), slice_of(value, sizeof value),
+                             (struct kv_revision){ ++revision, 0 });
+        cr_assert_eq(kv_insert(kv, &record), KV_OK);
+    }
+    cr_assert_eq(kv_view_open(kv, &view), KV_OK);
+    return revision;
+}
+
+Test(range, a_sort_with_a_limit_needs_memory_only_for_its_result)
+{
+    struct range_context c = context();
+    c.revision = similar_values_put();
+    c.view = view;
+    Etcdserverpb__RangeRequest *r = make_range(&arena, "zz-long-", "zz-long.");
+    r->min_mod_revision = c.revision - 900;
+    for (uint32_t i = 0; i < 5 * 3 * 2; i++) {
+        Etcdserverpb__RangeResponse *all;
+        Etcdserverpb__RangeResponse *got;
+        enum etcd_error error;
+        r->sort_target = (Etcdserverpb__RangeRequest__SortTarget)(i % 5);
+        r->sort_order = (Etcdserverpb__RangeRequest__SortOrder)(i % 3);
+        r->limit = 0;
+        c.visible_changes = i % 2; /* in the middle of a transaction */
+        c.arena = &arena;
+        cr_assert_eq(run(c, r, &all, &error), RANGE_DONE);
+        struct arena small = { .bytes_max = 16 << 10 };
+        c.arena = &small;
+        r->limit = 10;
+        cr_assert_eq(run(c, r, &got, &error), RANGE_DONE, "run %u", i);
+        cr_assert(got->n_kvs == 10 && got->more && got->count == all->count, "run %u", i);
+        for (size_t k = 0; k < got->n_kvs; k++)
+            cr_assert_eq(got->kvs[k]->mod_revision, all->kvs[k]->mod_revision, "run %u", i);
+        r->limit = INT64_MAX;
+        cr_assert_eq(run(c, r, &got, &error), RANGE_TOO_LARGE, "run %u", i);
+        arena_done(&small);
+    }
+}
