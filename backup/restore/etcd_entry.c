@@ -105,7 +105,9 @@ bool etcd_entry_writes_keys(const struct etcd_entry *entry)
 /* What etcd accepted must not be rejected here, since it may have been acknowledged. */
 static bool command_set(struct translation *t, const Holdfastpb__Command *command)
 {
-    enum etcd_error refusal = check_command(command, &t->arena);
+    enum etcd_error refusal = command->command_case == HOLDFASTPB__COMMAND__COMMAND_TXN
+                                  ? check_copied_txn(command->txn, &t->arena)
+                                  : check_command(command, &t->arena);
     if (refusal != ETCD_OK)
         return error_set(t->error, "it is a request that Holdfast rejects: %s",
                          etcd_error_text(refusal));

@@ -130,6 +130,7 @@ struct edge {
 
 struct changes {
     struct arena *arena;
+    bool has_open_deletes; /* they are collected too */
     struct node *nodes;
     uint32_t node_count;
     uint32_t node_capacity;
@@ -199,7 +200,7 @@ static bool collect_delete(struct changes *c, const Etcdserverpb__DeleteRangeReq
                            uint32_t branch)
 {
     struct key_range range = key_range_of(r->key, r->range_end);
-    return collect_range(c, &range, branch);
+    return (range.is_open && !c->has_open_deletes) || collect_range(c, &range, branch);
 }
 
 static bool collect_txn(struct changes *c, const Etcdserverpb__TxnRequest *r, uint32_t parent);
@@ -366,6 +367,17 @@ enum etcd_error check_txn(const Etcdserverpb__TxnRequest *r, uint32_t txn_ops_ma
     if (!collect_scans(&changes, r))
         return ETCD_E_REQUEST_TOO_LARGE;
     return scans_overlap_too_much(&changes) ? ETCD_E_TXN_OVERLAP : ETCD_OK;
+}
+
+enum etcd_error check_copied_txn(const Etcdserverpb__TxnRequest *r, struct arena *arena)
+{
+    enum etcd_error error = check_txn(r, CHECK_TXN_OPS_MAX, arena);
+    if (error != ETCD_OK)
+        return error;
+    struct changes changes = { .arena = arena, .has_open_deletes = true };
+    if (!collect_txn(&changes, r, NODE_NONE))
+        return ETCD_E_REQUEST_TOO_LARGE;
+    return changes_collide(&changes) ? ETCD_E_DUPLICATE_KEY : ETCD_OK;
 }
 
 enum etcd_error check_lease_grant(int64_t id, int64_t ttl_s)

@@ -27,12 +27,16 @@ enum etcd_error check_put(const Etcdserverpb__PutRequest *r);
 enum etcd_error check_delete_range(const Etcdserverpb__DeleteRangeRequest *r);
 
 /* Validates a transaction, and checks that it changes no key twice, since the store relies on one
- * change per key and revision. This is stricter than etcd's checkIntervals, which misses two cases:
- * a delete with range_end "\0" that covers a put, and a nested put that overlaps a delete in a
- * later nested transaction. Also enforces CHECK_TXN_OVERLAP_MAX. The arena is scratch memory; if it
- * fills up, the request is too large. */
+ * change per key and revision. As in etcd, deletes with range_end "\0" are exempt; apply checks
+ * those (txn.c). Unlike etcd's checkIntervals, this also finds a nested put that overlaps a delete
+ * in a later nested transaction. Also enforces CHECK_TXN_OVERLAP_MAX. The arena is scratch memory;
+ * if it fills up, the request is too large. */
 enum etcd_error check_txn(const Etcdserverpb__TxnRequest *r, uint32_t txn_ops_max,
                           struct arena *arena);
+
+/* Validates a transaction from etcd's log. Apply must not reject it, since etcd may have
+ * acknowledged it, so open-ended deletes are not exempt. */
+enum etcd_error check_copied_txn(const Etcdserverpb__TxnRequest *r, struct arena *arena);
 
 enum etcd_error check_replay(const Holdfastpb__Replay *r, struct arena *arena);
 

@@ -56,6 +56,9 @@ struct txn_run {
     uint64_t steps_left; /* for ranges */
     /* In this slice. */
     size_t op_next;
+    /* Among the operations before op_next, during the checks; NULL: none. */
+    const ProtobufCBinaryData *highest_put;
+    const ProtobufCBinaryData *deleted_from; /* the lowest start of an open-ended delete */
     uint64_t keys_left;
 };
 
@@ -323,16 +326,43 @@ static enum keyspace_err check_delete(struct txn_run *run,
     return err == KV_OK && run->out_of_steps ? KEYSPACE_MORE : keyspace_err_of_kv(err);
 }
 
+static bool key_is_below(const ProtobufCBinaryData *a, const ProtobufCBinaryData *b)
+{
+    return slice_compare(slice_of_pb(*a), slice_of_pb(*b)) < 0;
+}
+
+/* etcd lets an open-ended delete cover a put, but the store holds only one change per key and
+ * revision. So the put must come second, and its key must not exist yet (check_put_op). */
+static void open_deletes_track(struct txn_run *run, const Etcdserverpb__RequestOp *op)
+{
+    if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT) {
+        if (!run->highest_put || key_is_below(run->highest_put, &op->request_put->key))
+            run->highest_put = &op->request_put->key;
+    } else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE) {
+        const Etcdserverpb__DeleteRangeRequest *r = op->request_delete_range;
+        if (!key_range_of(r->key, r->range_end).is_open)
+            return;
+        if (run->highest_put && !key_is_below(run->highest_put, &r->key))
+            run->error = ETCD_E_DUPLICATE_KEY;
+        if (!run->deleted_from || key_is_below(&r->key, run->deleted_from))
+            run->deleted_from = &r->key;
+    }
+}
+
 static enum keyspace_err check_put_op(struct txn_run *run, const Etcdserverpb__PutRequest *r)
 {
     enum keyspace_err err = keyspace_check_put(run->write, r, &run->error);
-    if (err != KEYSPACE_OK || run->error != ETCD_OK || !r->ignore_value)
+    bool is_deleted = run->deleted_from && !key_is_below(&r->key, run->deleted_from);
+    if (err != KEYSPACE_OK || run->error != ETCD_OK || (!r->ignore_value && !is_deleted))
         return err;
     struct kv_record prev;
     bool found;
     err = keyspace_get(run->write, slice_of_pb(r->key), false, run->range.arena, &prev, &found);
-    if (err == KEYSPACE_OK &&
-        !bytes_fit(run, &run->copied_bytes, prev.value_bytes, KEYSPACE_TXN_COPIED_BYTES_MAX))
+    if (err != KEYSPACE_OK || !found)
+        return err;
+    if (is_deleted)
+        run->error = ETCD_E_DUPLICATE_KEY;
+    else if (!bytes_fit(run, &run->copied_bytes, prev.value_bytes, KEYSPACE_TXN_COPIED_BYTES_MAX))
         run->error = ETCD_E_REQUEST_TOO_LARGE;
     return err;
 }
@@ -340,7 +370,8 @@ static enum keyspace_err check_put_op(struct txn_run *run, const Etcdserverpb__P
 /* Checks the operation if no earlier slice has done so. */
 static enum keyspace_err check_next(struct txn_run *run, const Etcdserverpb__RequestOp *op)
 {
-    if (run->op_next++ < run->ops_checked)
+    open_deletes_track(run, op);
+    if (run->op_next++ < run->ops_checked || run->error != ETCD_OK)
         return KEYSPACE_OK;
     if (run->write && !step_take(run))
         return KEYSPACE_MORE;
@@ -594,6 +625,7 @@ static enum keyspace_err run_slice(struct txn_run *run, const Etcdserverpb__TxnR
             return KEYSPACE_MORE;
         run->path_next = 0;
         run->op_next = 0;
+        run->highest_put = run->deleted_from = NULL;
         if (err == KEYSPACE_OK && run->error == ETCD_OK)
             err = check_ops(run, r);
         if (err != KEYSPACE_OK || run->error != ETCD_OK)

@@ -225,7 +225,6 @@ def delete(start, end=None):
     [txn(success=[txn(success=[put(b"b")]), put(b"b")])],
     # etcd accepts these, but the store holds only one change per key and revision.
     [txn(success=[put(b"b")]), txn(success=[delete(b"a", b"c")])],
-    [Delete(key=b"dup/a", range_end=b"\0"), put(b"b")],
 ])
 def test_key_changed_twice(client, ops):
     before = client.revision()
@@ -300,3 +299,14 @@ def test_commands_that_change_nothing_do_not_fill_the_log():
             command = txn([never], [Put(key=b"k", value=bytes(8 << 20))])
             for _ in range(50):  # 400 MiB, more than Raft keeps in memory
                 assert not client.send(command).succeeded
+
+
+def test_deleting_everything_and_then_putting():
+    everything = dict(key=b"\0", range_end=b"\0")
+    with Cluster(1) as cluster, Client(cluster.start().endpoints) as client:
+        client.put(b"old", b"")
+        replace = txn(success=[Delete(**everything), Put(key=b"new")])
+        assert client.send(replace).responses[0].response_delete_range.deleted == 1
+        assert client.refused(replace) == DUPLICATE
+        assert client.refused(txn(success=[Put(key=b"other"), Delete(**everything)])) == DUPLICATE
+        assert [(kv.key, kv.version, kv.mod_revision) for kv in client.range(**everything).kvs] == [(b"new", 1, 3)]

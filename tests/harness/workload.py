@@ -38,7 +38,7 @@ def delete_overlaps(delete, changes):
 
 def escapes_etcd(ops):
     """Returns true if a key is changed twice in a way that etcd's check may miss: by an open-ended delete, or
-    by a delete in a nested transaction after another one that puts. Holdfast rejects these."""
+    by a delete in a nested transaction after another one that puts. Holdfast may reject these."""
     every = changes_of(ops, False) + changes_of(ops, True)
     if any(c[2] == b"\0" and delete_overlaps(c, every) for c in every if not c[0]):
         return True

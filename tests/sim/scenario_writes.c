@@ -215,6 +215,52 @@ static void test_18667(struct scenario_run *s)
     scenario_heal(s); /* compares the state hashes */
 }
 
+/* ---- deleting everything, then putting ---- */
+
+static struct scenario_op *begin_replace(struct scenario_run *s, uint32_t node, uint8_t key)
+{
+    Etcdserverpb__DeleteRangeRequest del = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    del.key = del.range_end = (ProtobufCBinaryData){ 1, (uint8_t[]){ 0 } };
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key = (ProtobufCBinaryData){ 1, &key };
+    Etcdserverpb__RequestOp first = ETCDSERVERPB__REQUEST_OP__INIT;
+    Etcdserverpb__RequestOp second = ETCDSERVERPB__REQUEST_OP__INIT;
+    first.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+    first.request_delete_range = &del;
+    second.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    second.request_put = &put;
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    txn.success = (Etcdserverpb__RequestOp *[]){ &first, &second };
+    txn.n_success = 2;
+    return scenario_begin(s, node, "/etcdserverpb.KV/Txn", &txn.base);
+}
+
+/* Whether it is accepted depends on the state, so members that replay it must agree (I5). */
+static void test_replace_all(struct scenario_run *s)
+{
+    char live[] = "a";
+    scenario_start(s);
+    int64_t revision = scenario_put(s, 0, live, "");
+    for (int i = 1; i <= 18 && !scenario_has_failed(s); i++) {
+        char key = (char)('a' + prng_below(&s->rng, 3));
+        bool is_new = key != live[0];
+        const struct scenario_response *a =
+            scenario_await(s, begin_replace(s, any_node(s), (uint8_t)key));
+        scenario_expect(s, is_new ? a->is_ok : strstr(a->text, "duplicate key") != NULL,
+                        "replacing %s with %c: \"%s\"", live, key, a->text);
+        scenario_expect(s, scenario_get(s, any_node(s), live).count == !is_new, "wrong old key");
+        live[0] = key;
+        revision += is_new;
+        if (i % 6 == 0) {
+            sim_host_kill(scenario_host(s, any_node(s)));
+            scenario_heal(s); /* compares the state hashes */
+            scenario_reconnect(s);
+        }
+        struct scenario_response seen = scenario_get(s, any_node(s), live);
+        scenario_expect(s, seen.version == 1 && seen.mod_revision == revision, "wrong new key");
+    }
+}
+
 /* ---- at-most-once execution ---- */
 
 enum { RETRIED = 60 };
@@ -651,6 +697,8 @@ const struct scenario scenarios_of_writes[] = {
     { "etcd-18667", "a transaction that reads a compacted revision fails on all members",
       test_18667, .nodes = 3 },
     { "etcd-14890", "no request takes effect twice", test_14890, .nodes = 3 },
+    { "replace-all", "a transaction may delete everything and put a new key", test_replace_all,
+      .nodes = 3 },
     { "lost-forward", "a write that is lost with a link is sent again", test_lost_forward,
       .nodes = 3 },
     { "snapshot-during-writes", "one snapshot suffices while writes continue",

@@ -240,3 +240,13 @@ Test(etcd_entry, only_known_requests_without_an_effect_become_no_ops)
     cr_assert_not(replay_bytes(&rig, slice_of_text("\xff")));
     cr_assert_not(replay(&rig, PUT, &make_put(&rig.arena, "", "no key")->base));
 }
+
+/* Otherwise a write that etcd has acknowledged would be dropped silently. */
+Test(etcd_entry, refuses_a_transaction_that_apply_might_reject)
+{
+    make_txn *txn = make_txn_empty(&rig.arena);
+    make_then(&rig.arena, txn, make_op_delete(&rig.arena, "a", MAKE_NO_END));
+    make_then(&rig.arena, txn, make_op_put(&rig.arena, "b", "v"));
+    cr_assert_not(replay(&rig, TXN, &txn->base));
+    cr_assert(strstr(error.message, "duplicate key"));
+}

@@ -670,3 +670,36 @@ Test(keyspace_txn, a_replayed_change_applies_only_as_the_next_revision)
     cr_assert_null(machine_rig_value(&rig, "a"));
     cr_assert_eq(replay(5, txn), ETCD_E_NOT_NEXT_REVISION, "a duplicate");
 }
+
+Test(keyspace_txn, an_open_ended_delete_may_cover_a_put_unless_the_key_changes_twice)
+{
+    enum { READS = 600 }; /* so that the two are checked in different slices */
+    static const struct {
+        const char *from, *put;
+        bool puts_first, is_accepted;
+    } rows[] = {
+        { "a", "b", false, false }, { "b", "b", false, false }, { "a", "c", true, false },
+        { "c", "c", true, false },  { "c", "b", true, true },   { "b", "a", false, true },
+        { "a", "c", false, true },  { "a", "b", false, true },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        make_op *put = make_op_put(a, rows[i].put, "new");
+        make_op *del = make_op_delete(a, rows[i].from, MAKE_NO_END);
+        make_txn *txn = make_txn_empty(a);
+        make_txn *nested = make_txn_empty(a);
+        make_then(a, nested, rows[i].puts_first ? put : del);
+        make_then(a, txn, make_op_txn(a, nested));
+        for (int n = 0; i % 2 == 0 && n < READS; n++)
+            make_then(a, txn, make_op_range(a, "none", NULL));
+        make_then(a, txn, rows[i].puts_first ? del : put);
+        int64_t before = revision();
+        bool succeeded;
+        cr_assert_eq(machine_rig_txn(&rig, txn, &succeeded),
+                     rows[i].is_accepted ? ETCD_OK : ETCD_E_DUPLICATE_KEY, "row %zu", i);
+        cr_assert_eq(revision(), before + rows[i].is_accepted, "row %zu", i);
+    }
+    machine_rig_restart(&rig);
+    cr_assert_null(machine_rig_value(&rig, "a"));
+    cr_assert_str_eq(machine_rig_value(&rig, "b"), "new");
+    cr_assert_null(machine_rig_value(&rig, "c"));
+}
