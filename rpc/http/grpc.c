@@ -207,14 +207,20 @@ bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size, u
         return block_refuse(call, block);
     counters_of(call)->sent++;
     grpc_prefix_put(block, (uint32_t)(size + rest_bytes));
-    return http2_stream_adopt(&call->stream, block, GRPC_PREFIX_BYTES + size);
+    if (!http2_stream_adopt(&call->stream, block, GRPC_PREFIX_BYTES + size))
+        return false;
+    call->stream.missing_bytes = (uint32_t)rest_bytes;
+    return true;
 }
 
 bool grpc_call_send_part(struct grpc_call *call, uint8_t *block, size_t size)
 {
     if (!admits_response(call, size, grpc_call_is_congested(call)))
         return block_refuse(call, block);
-    return http2_stream_adopt(&call->stream, block, size);
+    if (!http2_stream_adopt(&call->stream, block, size))
+        return false;
+    call->stream.missing_bytes -= (uint32_t)size;
+    return true;
 }
 
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size)

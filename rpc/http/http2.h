@@ -74,8 +74,9 @@ struct http2_stream {
     bool is_paused;  /* by http2_stream_set_paused */
     bool is_dropped; /* being reset, and further input is ignored */
     uint8_t status;
-    size_t status_bytes; /* size of the status text at the end of `out` */
-    size_t staged_bytes; /* bytes at the end of `out` that await http2_stream_commit */
+    uint32_t missing_bytes; /* of a message that is being queued in parts */
+    size_t status_bytes;    /* size of the status text at the end of `out` */
+    size_t staged_bytes;    /* bytes at the end of `out` that await http2_stream_commit */
     struct http2_out out;
     struct http2_fields fields;
     struct http2_request *request; /* NULL: a gRPC call */
@@ -204,7 +205,7 @@ void http2_stream_commit(struct http2_stream *s);
  * queued. If it is over budget or too large, frees the block and returns false. */
 bool http2_stream_adopt(struct http2_stream *s, uint8_t *block, size_t size) MUST_USE;
 
-/* Ends the stream with a status and its unencoded text. */
+/* Ends the stream with a status and its unencoded text, or resets it if missing_bytes is not 0. */
 void http2_stream_finish(struct http2_stream *s, uint32_t status, struct slice text);
 
 /* Rejects a stream on which nothing has been sent yet. */

@@ -186,7 +186,7 @@ void api_jobs_abort_views(struct api *api)
         if (job->long_read && job->long_read->is_applied)
             api_call_abort_unknown(job->call, applied);
         else
-            api_call_abort(job->call, ETCD_E_NO_SPACE);
+            api_call_abort(job->call, ETCD_E_TIMEOUT); /* which clients retry, perhaps elsewhere */
     }
     api->low_disk_aborts += count;
     if (count > 0)

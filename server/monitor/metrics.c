@@ -17,6 +17,7 @@
 #include "server/monitor/libraries.h"
 #include "server/monitor/metrics_internal.h"
 #include "server/monitor/process.h"
+#include "server/node/replica/read_pin.h"
 #include "server/node/suspend.h"
 #include "server/node/witness.h"
 #include "server/services/methods.h"
@@ -67,6 +68,7 @@ struct values {
     uint64_t auth_is_known;
     uint64_t auth_unknown_refused;
     uint64_t low_disk_aborts;
+    uint64_t read_pins_revoked;
     uint64_t sessions;
     uint64_t logins_failed;
     uint64_t logins_refused;
@@ -167,11 +169,20 @@ static void read_archive(struct values *v, const struct archives *archive)
     v->archive_verification_age_us = v->archive.verification_age_ms * 1000;
 }
 
+static void read_role(struct values *v, struct node *node)
+{
+    const struct membership *members = node_membership(node);
+    const struct membership_member *self = membership_by_id(members, v->status.member_id);
+    v->has_leader = v->status.raft.leader != 0;
+    v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
+    v->is_suspended = node_suspension(node) != NULL;
+    v->is_learner = self && (self->roles & RAFT_LEARNER);
+}
+
 static void read_values(const struct monitor *p, struct values *v)
 {
     struct node *node = p->api->options.node;
     const struct machine_state *state = node_machine_state(node);
-    const struct membership_member *self;
     struct node_pending waiting = node_pending(node);
     *v = (struct values){
         .status = node_status(node),
@@ -198,6 +209,7 @@ static void read_values(const struct monitor *p, struct values *v)
         .auth_is_known = node_auth_refusal(p->api->options.node) == ETCD_OK,
         .auth_unknown_refused = p->api->auth_unknown_refused,
         .low_disk_aborts = p->api->low_disk_aborts,
+        .read_pins_revoked = node_read_pins(node)->revoked,
         .sessions = p->api->sessions.by_token.count,
         .logins_failed = p->services->logins_failed,
         .logins_refused = p->services->logins_refused,
@@ -220,11 +232,7 @@ static void read_values(const struct monitor *p, struct values *v)
         v->loop = *p->loop;
     if (p->api->options.audit)
         v->audit = *audit_counters(p->api->options.audit);
-    self = membership_by_id(node_membership(node), v->status.member_id);
-    v->has_leader = v->status.raft.leader != 0;
-    v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
-    v->is_suspended = node_suspension(node) != NULL;
-    v->is_learner = self && (self->roles & RAFT_LEARNER);
+    read_role(v, node);
     v->is_spare = p->joins_as_spare && node_is_blank(node) && node_blank_only_joins(node);
     read_peers(v, node);
     if (p->disk_free_bytes && *p->disk_free_bytes >= 0) /* 0 stands for unknown */
@@ -422,6 +430,8 @@ static const struct metric metrics[] = {
       "Requests refused while holdfast_auth_state_known was 0." },
     { "holdfast_low_disk_reads_aborted_total", COUNTER, AT(low_disk_aborts),
       "Long reads aborted because they kept a nearly full disk from reusing space." },
+    { "holdfast_read_pins_revoked_total", COUNTER, AT(read_pins_revoked),
+      "Streamed ranges whose compacted revision could no longer be kept for them." },
     { "etcd_debugging_auth_revision", GAUGE, AT(auth_revision),
       "Current revision of the users and roles." },
     { "holdfast_sessions", GAUGE, AT(sessions), "Auth tokens recently used on this member." },

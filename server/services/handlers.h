@@ -94,6 +94,7 @@ struct range_rest {
     uint64_t bytes;   /* packed, including the two fields below */
     bool more;
     int64_t count;
+    struct read_pin *pin; /* of the revision that is read; the stream takes it over */
 };
 
 /* range_stream.c: takes over a Range call. Sends the first chunk, which is the job's response and

@@ -4,8 +4,8 @@
  *
  * A chunk is built once the client has received the previous one, so a range of any size needs
  * memory for only one chunk. A short RangeStream is built on the loop, unless the store is cold or
- * the connection is congested; all other chunks are built by jobs. Nothing is pinned between
- * chunks, so if the revision is compacted in the meantime, the call fails with that error. */
+ * the connection is congested; all other chunks are built by jobs. Between chunks, the call
+ * holds only a pin on its revision (read_pin.h). */
 #include <stdlib.h>
 
 #include "proto/field.h"
@@ -13,6 +13,7 @@
 #include "server/api/caller.h"
 #include "server/api/job.h"
 #include "server/api/long_read.h"
+#include "server/node/replica/read_pin.h"
 #include "server/services/handlers.h"
 #include "state/keyspace/check.h"
 #include "state/keyspace/range.h"
@@ -36,6 +37,7 @@ struct range_stream {
     uint64_t key_charged_bytes;         /* as BUDGET_REQUEST_BYTES */
     int64_t sent;                       /* keys sent so far */
     int64_t revision;                   /* as of the first chunk; 0: no chunk yet */
+    struct read_pin pin;
     struct long_read long_read;
     struct range_rest rest; /* of a Range: only bytes, more and count. bytes is 0 for RangeStream */
 };
@@ -120,8 +122,9 @@ static void chunk_run(struct api_job *job)
 
 /* ---- advancing the stream ---- */
 
-static void key_free(struct range_stream *s)
+static void stream_release(struct range_stream *s)
 {
+    read_pin_release(&s->pin);
     budget_adjust(api_call_account(s->call), BUDGET_REQUEST_BYTES, &s->key_charged_bytes, 0);
     free(s->key);
     s->key = NULL;
@@ -129,7 +132,7 @@ static void key_free(struct range_stream *s)
 
 static void stream_end(struct range_stream *s, enum etcd_error error)
 {
-    key_free(s);
+    stream_release(s);
     api_call_finish(s->call, error);
 }
 
@@ -201,6 +204,9 @@ static void chunk_done(struct api_job *job)
         return;
     if (c->outcome == RANGE_DONE) {
         stream_on_chunk(s, c);
+    } else if (job->error == ETCD_E_COMPACTED && s->request.revision <= 0) {
+        /* The pin was revoked. The client has named no revision, so it can simply try again. */
+        stream_end(s, ETCD_E_TIMEOUT);
     } else {
         bool has_error = c->outcome == RANGE_REFUSED || c->outcome == RANGE_FAILED;
         stream_end(s, has_error ? job->error : ETCD_E_RESPONSE_TOO_LARGE);
@@ -244,6 +250,11 @@ static struct chunk *chunk_new(struct range_stream *s)
                                          /* The rest of a Range has been counted already. */
                                          .precount = is_part(c) ? &c->rest.count : NULL,
                                          .split = &c->split };
+    if (!s->key)
+        read_pin_take(node_read_pins(job->api->options.node), &s->pin, c->request.revision,
+                      job->compact_revision);
+    if (s->pin.revision != 0)
+        c->context.compact_revision = s->pin.revision;
     job->header.revision = s->revision;
     return c;
 }
@@ -254,10 +265,10 @@ static bool may_overtake(const struct read *read)
     return !keyspace_read_must_wait(s->call->keyspace, &s->request.base);
 }
 
-/* Pins the stream to the revision that is current when the first chunk's view opens; a revision in
+/* Chooses the revision that is current when the first chunk's view opens; a revision in
  * the request takes precedence. Returns false if the stream must first wait for a background
  * delete. */
-static bool revision_pin(struct range_stream *s)
+static bool revision_choose(struct range_stream *s)
 {
     if (!may_overtake(&s->read)) {
         api_read_after_delete(s->call, &s->read);
@@ -270,7 +281,7 @@ static bool revision_pin(struct range_stream *s)
 /* Returns NULL if the stream has ended or is waiting for a background delete. */
 static struct chunk *chunk_next(struct range_stream *s)
 {
-    if (!s->key && !revision_pin(s))
+    if (!s->key && !revision_choose(s))
         return NULL;
     struct chunk *c = chunk_new(s);
     if (!c)
@@ -350,7 +361,7 @@ static void on_cancel(void *owner, struct api_call *call)
     node_cancel_read(call->api->options.node, &s->read);
     short_reads_cancel(&s->call->api->short_reads, &s->first);
     long_read_cancel(&s->long_read);
-    key_free(s);
+    stream_release(s);
 }
 
 /* Fails the call and returns NULL if its arena is full. */
@@ -374,6 +385,7 @@ void service_range_continue(struct api_job *first, uint64_t keys, const struct r
     if (!s)
         return;
     s->revision = rest->revision;
+    read_pin_move(&s->pin, rest->pin);
     s->rest = (struct range_rest){ .bytes = rest->bytes, .more = rest->more, .count = rest->count };
     if (!stream_advance(s, keys, rest->key)) {
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);

@@ -10,6 +10,7 @@
 #include "server/api/job.h"
 #include "server/api/long_read.h"
 #include "server/api/slow.h"
+#include "server/node/replica/read_pin.h"
 #include "server/services/handlers.h"
 #include "server/services/hash.h"
 #include "state/keyspace/check.h"
@@ -20,8 +21,8 @@ enum {
     LOOP_STEPS_MAX = 256, /* keys visited on the loop, about a quarter of a millisecond */
     LOOP_RESPONSE_BYTES_MAX = 512 << 10,
     COLD_ARENA_BYTES = 1 << 20, /* excluding the request; more makes it a long read */
-    /* A larger range is streamed. That takes a second pass over its keys, and a compaction can
-     * interrupt it, so ordinary pages should stay below this. */
+    /* A larger range is streamed. That takes a second pass over its keys, so ordinary pages should
+     * stay below this. */
     FIRST_CHUNK_BYTES = 8 << 20,
     FIRST_CHUNK_PARTS = 32, /* of response_bytes_max, if less: well within a job's allowance */
 };
@@ -60,6 +61,7 @@ struct read_job {
     bool has_unflushed;
     int64_t unflushed;        /* see range_count_unflushed */
     struct range_split split; /* bytes_max is 0 if the response cannot be streamed */
+    struct read_pin pin;      /* held if it can */
     /* The outcome. */
     enum range_outcome outcome;
     enum kv_err kv_err;
@@ -165,7 +167,8 @@ static bool rest_detach(struct read_job *job, Etcdserverpb__RangeResponse *respo
                                      .revision = job->base.revision,
                                      .bytes = job->split.rest_bytes + range_response_size(&end),
                                      .more = end.more,
-                                     .count = end.count };
+                                     .count = end.count,
+                                     .pin = &job->pin };
     response->more = false;
     response->count = 0;
     return true;
@@ -281,17 +284,23 @@ static void job_done(struct api_job *base)
         base->error = node_read_error(base->api->options.node, base->kv, job->kv_err);
     if (base->call)
         job_respond(job);
+    read_pin_release(&job->pin);
     free(job->rest_key);
 }
 
-static struct range_split split_of(const struct read_call *r)
+/* Pins the revision already, since a compaction may be applied while the job runs. */
+static void split_prepare(struct read_job *job, const struct read_call *r)
 {
-    if (r->kind != READ_RANGE || !api_call_accepts_parts(r->call) ||
-        !range_is_in_key_order((const Etcdserverpb__RangeRequest *)r->request))
-        return (struct range_split){ 0 };
-    uint64_t share = r->call->api->options.response_bytes_max / FIRST_CHUNK_PARTS;
-    return (struct range_split){ .bytes_max = share < FIRST_CHUNK_BYTES ? share : FIRST_CHUNK_BYTES,
-                                 .measures_rest = true };
+    const Etcdserverpb__RangeRequest *range = (const Etcdserverpb__RangeRequest *)r->request;
+    if (r->kind != READ_RANGE || !api_call_accepts_parts(r->call) || !range_is_in_key_order(range))
+        return;
+    const struct api_options *options = &r->call->api->options;
+    uint64_t share = options->response_bytes_max / FIRST_CHUNK_PARTS;
+    job->split.bytes_max = share < FIRST_CHUNK_BYTES ? share : FIRST_CHUNK_BYTES;
+    job->split.measures_rest = true;
+    read_pin_take(node_read_pins(options->node), &job->pin,
+                  range->revision > 0 ? range->revision : job->base.revision,
+                  job->base.compact_revision);
 }
 
 static const struct api_job_type long_type = { .pool = IO_POOL_READ,
@@ -338,7 +347,7 @@ static struct api_job *job_new(struct read_call *r, bool is_cold)
             range_count_unflushed(base->view, base->revision,
                                   (const Etcdserverpb__RangeRequest *)r->request, &job->unflushed);
         if (!is_cold)
-            job->split = split_of(r);
+            split_prepare(job, r);
         return base;
     }
     api_job_free(base);

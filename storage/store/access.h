@@ -46,6 +46,10 @@ struct store_pin {
 bool store_pin_add(struct store *s, struct store_pin *pin) MUST_USE;
 void store_pin_remove(struct store *s, struct store_pin *pin);
 
+/* Keeps later flushes from compacting past this revision; INT64_MAX: no limit. A running flush is
+ * unaffected, so never lower it below the compact revision. Event loop only. */
+void store_pin_reads(struct store *s, int64_t revision);
+
 /* Durably remove or rename an environment's directory in the data directory (snapshot/switch.c).
  * Removing one that does not exist succeeds. */
 enum store_err store_dir_remove(const char *data_dir, const char *name) MUST_USE;

@@ -23,9 +23,14 @@ void store_pin_remove(struct store *s, struct store_pin *pin)
     s->pin_count--;
 }
 
+void store_pin_reads(struct store *s, int64_t revision)
+{
+    s->read_floor = revision;
+}
+
 static int64_t pins_limit(const struct store *s, uint64_t now_ms)
 {
-    int64_t limit = INT64_MAX;
+    int64_t limit = s->read_floor;
     for (const struct list *l = s->pins.next; l != &s->pins; l = l->next) {
         const struct store_pin *pin = LIST_ENTRY(l, struct store_pin, link);
         if (!pin->expired && pin->until_ms > now_ms && pin->revision - 1 < limit)

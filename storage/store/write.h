@@ -63,6 +63,7 @@ struct store {
     bool has_cleanup;    /* the last flush has left repacking or reclaiming unfinished */
     struct list pins;    /* list of store_pin */
     uint32_t pin_count;
+    int64_t read_floor;      /* see store_pin_reads */
     uint8_t *membership;     /* backs published.membership; NULL: it is in open_arena */
     struct arena open_arena; /* backs the state that store_open returned */
     bool is_append_only;     /* see store_set_append_only */

@@ -13,13 +13,15 @@ from etcd3 import etcdrpc as pb
 from harness.auth import FLAGS, READ, User, create_users, permit
 from harness.cluster import WAIT_S, Cluster, wait_until
 from harness.faults import flush
-from harness.http2 import (DATA, END_STREAM, HEADERS, WINDOW_UPDATE, attacker, field, fields, frame, message,
-                           read_exactly)
+from harness.http2 import (DATA, END_STREAM, HEADERS, RESET, WINDOW_UPDATE, attacker, field, fields, frame,
+                           message, read_exactly)
 from harness.metrics import MB, metric
+from harness.protobuf import chunk_of
 from harness.rpc import DEADLINE_S, Client, Delete, Put, Range, txn
 
 RESPONSE_BYTES_MAX = 16 * MB
 LIMIT_FLAGS = ["--max-response-memory-bytes", str(RESPONSE_BYTES_MAX)]
+REFUSED_STREAM = struct.pack(">I", 7)  # which gRPC reports as UNAVAILABLE
 KEYS = 6000
 MIXED = dict(key=b"m/", range_end=b"m0")
 HUGE = dict(key=b"huge/", range_end=b"huge0")
@@ -84,6 +86,15 @@ def test_responses_may_exceed_the_memory_limit(node):
             "RESOURCE_EXHAUSTED", "etcdserver: response is too large; use a limit to paginate")
 
 
+def test_a_sort_with_a_limit_loads_only_its_result(node):
+    with Client(node.endpoint) as client:
+        for target in [Range.KEY, Range.CREATE, Range.MOD, Range.VALUE]:
+            last = Range(**HUGE, sort_order=Range.DESCEND, sort_target=target, limit=1)
+            between_writes = client.send(txn(success=[Put(key=b"a"), last, Put(key=b"b")]))
+            for got in [client.send(last), between_writes.responses[1].response_range]:
+                assert [(kv.key, len(kv.value)) for kv in got.kvs] == [(b"huge/23", MB)]
+
+
 def test_the_gateway_gets_a_whole_response(node):
     body = json.dumps({name: base64.b64encode(key).decode() for name, key in MIXED.items()})
     with urllib.request.urlopen(node.client_url + "/v3/kv/range", body.encode(), WAIT_S) as response:
@@ -104,13 +115,14 @@ def test_unread_responses_hold_little_memory_and_no_view(node):
 class PausedRange:
     """A Range whose client stops reading within the first chunk."""
 
-    def __init__(self, stack, node, headers=b""):
+    def __init__(self, stack, node, headers=b"", method="KV/Range"):
+        self.decode = bytes if method == "KV/Range" else chunk_of
         self.connection = attacker(stack, node)
-        self.connection.call(1, fields("KV/Range") + headers, message(Range(**HUGE)))
+        self.connection.call(1, fields(method) + headers, message(Range(**HUGE)))
         wait_until(lambda: self.connection.send(b"") or self.connection.data)
 
     def resume(self):
-        """Returns the message, or None if it is incomplete, and the trailers."""
+        """Returns the merged messages and the trailers, or None and the error code of a reset."""
         window = struct.pack(">I", 1 << 30)
         socket, data = self.connection.socket, bytearray(self.connection.data)
         socket.sendall(frame(WINDOW_UPDATE, window) + frame(WINDOW_UPDATE, window, 0, 1))
@@ -120,8 +132,16 @@ class PausedRange:
             if head[3] == DATA:
                 data += payload
             if head[3] == HEADERS and head[4] & END_STREAM:
-                is_complete = len(data) - 5 >= int.from_bytes(data[1:5], "big")
-                return pb.RangeResponse.FromString(bytes(data[5:])) if is_complete else None, payload
+                break
+            if head[3] == RESET:
+                return None, payload
+        response = pb.RangeResponse()
+        while data:
+            end = 5 + int.from_bytes(data[1:5], "big")
+            assert end <= len(data)
+            response.MergeFromString(self.decode(bytes(data[5:end])))
+            del data[:end]
+        return response, payload
 
 
 @pytest.fixture
@@ -131,21 +151,30 @@ def fresh_node():
         yield cluster.nodes[0]
 
 
-def test_later_changes_are_invisible_until_a_compaction_ends_the_response(fresh_node):
+@pytest.mark.parametrize("method", ["KV/Range", "KV/RangeStream"])
+def test_later_changes_and_compactions_are_invisible(fresh_node, method):
     with contextlib.ExitStack() as stack:
         client = stack.enter_context(Client(fresh_node.endpoint))
         want = client.range(**HUGE)
-        first, second = PausedRange(stack, fresh_node), PausedRange(stack, fresh_node)
+        paused = PausedRange(stack, fresh_node, method=method)
         client.put(b"huge/02", b"changed")
         client.put(b"huge/04", b"created")
         latest = client.delete(b"huge/03").header.revision
-        client.compact(want.header.revision, physical=True)
-        is_equal = first.resume()[0] == want
-        assert is_equal
+        flush(fresh_node)
         client.compact(latest)
-        response, trailers = second.resume()
-        assert response is None
-        assert b"required revision has been compacted" in trailers
+        assert "compacted" in client.refused(Range(**HUGE, revision=want.header.revision))[1]
+        is_equal = paused.resume()[0] == want
+        assert is_equal
+
+
+def test_stalled_reads_yield_to_a_physical_compaction_and_can_be_retried(fresh_node):
+    with contextlib.ExitStack() as stack:
+        client = stack.enter_context(Client(fresh_node.endpoint))
+        unary, stream = PausedRange(stack, fresh_node), PausedRange(stack, fresh_node, method="KV/RangeStream")
+        client.compact(client.delete(b"huge/03").header.revision, physical=True)
+        wait_until(lambda: metric(fresh_node, "holdfast_read_pins_revoked_total") == 2)
+        assert unary.resume() == (None, REFUSED_STREAM)
+        assert b"request timed out" in stream.resume()[1]
 
 
 def test_revoking_the_permission_ends_the_response(fresh_node):
@@ -156,6 +185,4 @@ def test_revoking_the_permission_ends_the_response(fresh_node):
         token = stack.enter_context(User(fresh_node.endpoint, "ann", "ann's")).metadata[0][1]
         paused = PausedRange(stack, fresh_node, field(b"token", token.encode()))
         root.call(root.auth.UserRevokeRole, pb.AuthUserRevokeRoleRequest(name="ann", role="ann"))
-        response, trailers = paused.resume()
-        assert response is None
-        assert b"permission denied" in trailers
+        assert paused.resume() == (None, REFUSED_STREAM)

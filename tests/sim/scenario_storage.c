@@ -81,10 +81,10 @@ static void range_expect_whole(struct scenario_run *s, struct scenario_op *op)
                     a->count, a->text);
 }
 
-static void range_expect_error(struct scenario_run *s, struct scenario_op *op, const char *text)
+static void range_expect_reset(struct scenario_run *s, struct scenario_op *op)
 {
     const struct scenario_response *a = scenario_await(s, op);
-    scenario_expect(s, !a->is_ok && strstr(a->text, text), "the range ended with \"%s\"", a->text);
+    scenario_expect(s, op->call.outcome == SIM_NOT_SENT, "the range ended with \"%s\"", a->text);
     if (!scenario_has_failed(s))
         scenario_expect(s, op->call.reply_size - GRPC_PREFIX_BYTES < get_be32(op->call.reply + 1),
                         "the message is complete despite the error");
@@ -105,9 +105,9 @@ static struct scenario_op *range_overtake(struct scenario_run *s, bool compacts_
     int64_t compacted = compacts_past_it ? deleted : revision;
     scenario_compact(s, leader, compacted);
     while (!op->is_done && !scenario_has_failed(s) &&
-           store_published(store_of(s, reader))->compacted_revision < compacted)
+           store_published(store_of(s, reader))->compacted_revision < revision)
         scenario_advance(s, 1);
-    scenario_expect(s, compacts_past_it || !op->is_done, "the range ended before the compaction");
+    scenario_expect(s, !op->is_done, "the range ended before the compaction");
     link->slow_us = 0;
     return op;
 }
@@ -116,7 +116,12 @@ static void test_range_compacted(struct scenario_run *s)
 {
     range_fill(s);
     range_expect_whole(s, range_overtake(s, false));
-    range_expect_error(s, range_overtake(s, true), "required revision has been compacted");
+    range_expect_whole(s, range_overtake(s, true));
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+    for (uint32_t i = 0; i < s->sim->options.node_count && !scenario_has_failed(s); i++) {
+        const struct store_state *state = store_published(store_of(s, i));
+        scenario_expect(s, state->compacted_revision == state->revision, "a pin was not released");
+    }
 }
 
 /* The last rows of the key tree, which are taken out to make a revision's keys change. */
@@ -173,7 +178,7 @@ static void test_range_changed(struct scenario_run *s)
         rows_hide(s, &hidden, changes[i].hidden_before);
         struct scenario_op *op = range_begin(s, 0);
         rows_hide(s, &hidden, changes[i].hidden_after);
-        range_expect_error(s, op, "the range changed while it was being sent");
+        range_expect_reset(s, op);
     }
     range_expect_whole(s, range_begin(s, 0));
 }
@@ -255,8 +260,8 @@ static void test_disarm(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_storage[] = {
-    { "range-compacted", "only a compaction past its revision ends a streamed range",
-      test_range_compacted, .nodes = 3 },
+    { "range-compacted", "a streamed range survives a compaction", test_range_compacted,
+      .nodes = 3 },
     { "range-changed", "a streamed range that changes is never completed", test_range_changed,
       .nodes = 1 },
     { "compressed-values", "compressed values survive a power failure and a snapshot",

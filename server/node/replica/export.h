@@ -1,4 +1,5 @@
-/* export.h: snapshot exports for clients. Each waits until all of its data has been flushed. */
+/* export.h: snapshot exports for clients. Each waits until all of its data has been flushed.
+ * The module also drives the pins of streamed ranges (read_pin.h). */
 #ifndef SERVER_NODE_REPLICA_EXPORT_H
 #define SERVER_NODE_REPLICA_EXPORT_H
 
