@@ -141,13 +141,20 @@ bool oracle_is_live(const struct oracle *o, uint64_t for_us)
            c->healthy_us >= c->live_us + for_us;
 }
 
+/* When the history that `c` continues first acknowledged a write. */
+static uint64_t history_began_us(const struct oracle *o, const struct oracle_cluster *c)
+{
+    const struct oracle_cluster *oldest = o->clusters;
+    while (o->writes[oldest->last].first != o->writes[c->last].first)
+        oldest++;
+    return oldest->began_us;
+}
+
 /* Whether one began another history in a repository that had lost all trace of the other. */
 static bool are_unrelated(const struct oracle *o, const struct oracle_cluster *a,
                           const struct oracle_cluster *b)
 {
-    const struct oracle_write *first_a = &o->writes[o->writes[a->last].first];
-    const struct oracle_write *first_b = &o->writes[o->writes[b->last].first];
-    return (first_a->sent_us < o->emptied_us) != (first_b->sent_us < o->emptied_us);
+    return (history_began_us(o, a) < o->emptied_us) != (history_began_us(o, b) < o->emptied_us);
 }
 
 /* Returns NULL if `next` may replace the primary, or else what is wrong with it. */
