@@ -1,12 +1,10 @@
 /* Slow loads, deletes and revocations must not make a lease expire early, or stall its renewals. */
-#include <errno.h>
 #include <stdio.h>
 
 #include "lease.pb-c.h"
 #include "server/lease/expiry.h"
 #include "server/lease/rpc.h"
 #include "tests/sim/lease_clients.h"
-#include "tests/sim/net_internal.h"
 #include "tests/sim/scenario.h"
 
 enum { LEASE = 1000000, LOAD_MS = 90 * 1000 };
@@ -355,11 +353,7 @@ static void test_lost_response(struct scenario_run *s)
     sim_net_link(&s->sim->net, leader, follower)->base_us = 30 * 1000;
     struct scenario_op *op = renewal_begin(s, follower, LEASE);
     scenario_advance(s, 15);
-    for (struct list *at = s->sim->net.conns.next; at != &s->sim->net.conns; at = at->next) {
-        struct sim_sock *ends = LIST_ENTRY(at, struct sim_conn, link)->ends;
-        for (int i = 0; i < 2 && ends[0].host == leader && ends[1].host == follower; i++)
-            sim_sock_break(&ends[i], -ECONNRESET);
-    }
+    sim_net_reset_dialled(&s->sim->net, leader, follower);
     renewal_expect_within(s, op, 1000);
 }
 
