@@ -139,10 +139,10 @@ void service_auth_user_add(struct api_call *call, const ProtobufCMessage *reques
 {
     const Etcdserverpb__AuthUserAddRequest *r = (const Etcdserverpb__AuthUserAddRequest *)request;
     bool has_no_password = r->options && r->options->no_password;
-    if (strlen(r->password) > PASSWORD_BYTES_MAX)
-        api_call_finish(call, ETCD_E_PASSWORD_TOO_LONG);
-    else if (has_no_password)
+    if (has_no_password)
         hashed_propose(call, request, empty);
+    else if (strlen(r->password) > PASSWORD_BYTES_MAX)
+        api_call_finish(call, ETCD_E_PASSWORD_TOO_LONG);
     else
         hash_begin(call, request, r->password);
 }

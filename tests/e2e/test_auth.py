@@ -170,6 +170,15 @@ def test_names_and_passwords_cannot_contain_a_nul(root):
         assert code == "INVALID_ARGUMENT" and "NUL" in text
 
 
+def test_a_long_password_is_refused_unless_it_is_unused(root):
+    add = root.channel.unary_unary("/etcdserverpb.Auth/UserAdd")
+    request = pb.AuthUserAddRequest(name="long", password="x" * 73).SerializeToString()
+    assert root.fails(add, request) == ("UNKNOWN", "bcrypt: password length exceeds 72 bytes")
+    no_password = bytes_field(3, b"\x08\x01")  # the client's schema predates this option
+    root.call(add, request + no_password)
+    root.call(root.auth.UserDelete, pb.AuthUserDeleteRequest(name="long"))
+
+
 def test_lease_operations_need_permission_for_the_attached_keys(ann, root):
     """etcd issue 11689: control over a lease is control over the lifetime of its keys."""
     own = ann.call(ann.lease.LeaseGrant, pb.LeaseGrantRequest(TTL=600)).ID
