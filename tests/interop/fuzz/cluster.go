@@ -138,11 +138,12 @@ func (c *cluster) checkVoter(member int) error {
 	return err
 }
 
-// checkVersioned returns an error until etcd has set its storage version, which it does shortly after it starts.
+// checkVersioned returns an error until etcd has raised its storage version, which it does soon after it starts.
 func (c *cluster) checkVersioned(member int) error {
-	status, err := c.call(asRoot("Status", &pb.StatusRequest{}).at(member))
-	if err == nil && status.(*pb.StatusResponse).StorageVersion == "" {
-		return fmt.Errorf("it has no storage version")
+	response, err := c.call(asRoot("Status", &pb.StatusRequest{}).at(member))
+	status := response.(*pb.StatusResponse)
+	if err == nil && !strings.HasPrefix(status.Version, strings.TrimSuffix(status.StorageVersion, ".0")+".") {
+		return fmt.Errorf("its storage version is %q", status.StorageVersion)
 	}
 	return err
 }

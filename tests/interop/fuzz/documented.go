@@ -53,6 +53,11 @@ func (p *pair) isIncomparable(s step) bool {
 		r.SortTarget != pb.RangeRequest_KEY && r.SortOrder == pb.RangeRequest_NONE {
 		return true
 	}
+	// Documented: "For the revision of a recent compaction"
+	// Documented: "It refuses a negative revision"
+	if r, ok := s.request.(*pb.HashKVRequest); ok {
+		return p.isCompaction[r.Revision] || r.Revision < 0
+	}
 	// Documented: "A range whose end is not after its start requires permission on its start key"
 	return p.authEnabled && s.user != "root" && slices.ContainsFunc(partsOf[keyRange](s.request), isEmpty)
 }
@@ -106,6 +111,9 @@ func isOtherErrorByDesign(s step, theirs, ours error) bool {
 		return true
 	}
 	// Documented: "A request that is both invalid and unauthorised"
+	if r, ok := s.request.(*pb.AuthUserGetRequest); ok && r.Name == "" {
+		return says(theirs, "user name not found")
+	}
 	return says(theirs, "duplicate key", "key is not provided", "RangeStream does not support",
 		"field must be provided", "password length exceeds")
 }

@@ -50,6 +50,7 @@ type pair struct {
 	etcd, holdfast *cluster
 	streams        []*streamPair
 	isRevocation   map[int64]bool // by revision
+	isCompaction   map[int64]bool // by revision
 }
 
 // A difference has a class, which stays the same while the steps are minimized.
@@ -109,6 +110,7 @@ func newPair(seed uint64, directory string) *pair {
 	return &pair{
 		observed:     observed{revision: 1},
 		isRevocation: map[int64]bool{},
+		isCompaction: map[int64]bool{},
 		etcd:         newCluster(*etcdProgram, directory+"/etcd", 2390, 1, "--unsafe-no-fsync", "--log-level=error"),
 		holdfast:     newCluster(*holdfastProgram, directory+"/holdfast", 2400, size, flags...),
 	}
@@ -212,6 +214,7 @@ func (p *pair) observe(s step, theirs, ours message) {
 	switch r := theirs.(type) {
 	case *pb.CompactionResponse:
 		p.compacted = s.request.(*pb.CompactionRequest).Revision
+		p.isCompaction[p.compacted] = true
 	case *pb.RangeResponse:
 		if len(r.Kvs) > 0 && len(r.Kvs[0].Key) > 0 {
 			p.recent = append(p.recent[max(0, len(p.recent)-5):], r.Kvs[0])
