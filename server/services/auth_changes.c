@@ -150,7 +150,9 @@ void service_auth_user_add(struct api_call *call, const ProtobufCMessage *reques
 void service_auth_user_change_password(struct api_call *call, const ProtobufCMessage *request)
 {
     const char *password = ((const Etcdserverpb__AuthUserChangePasswordRequest *)request)->password;
-    if (strlen(password) > PASSWORD_BYTES_MAX)
+    if (password[0] == '\0') /* as in etcd, no password matches afterwards */
+        hashed_propose(call, request, empty);
+    else if (strlen(password) > PASSWORD_BYTES_MAX)
         api_call_finish(call, ETCD_E_PASSWORD_TOO_LONG);
     else
         hash_begin(call, request, password);

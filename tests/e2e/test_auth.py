@@ -179,6 +179,15 @@ def test_a_long_password_is_refused_unless_it_is_unused(root):
     root.call(root.auth.UserDelete, pb.AuthUserDeleteRequest(name="long"))
 
 
+def test_changing_to_an_empty_password_disables_login(root):
+    root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="locked", password="old"))
+    root.call(root.auth.UserChangePassword, pb.AuthUserChangePasswordRequest(name="locked"))
+    for password in ("", "old"):
+        _, text = root.fails(root.auth.Authenticate, pb.AuthenticateRequest(name="locked", password=password))
+        assert "authentication failed" in text
+    root.call(root.auth.UserDelete, pb.AuthUserDeleteRequest(name="locked"))
+
+
 def test_lease_operations_need_permission_for_the_attached_keys(ann, root):
     """etcd issue 11689: control over a lease is control over the lifetime of its keys."""
     own = ann.call(ann.lease.LeaseGrant, pb.LeaseGrantRequest(TTL=600)).ID
