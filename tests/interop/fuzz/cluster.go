@@ -120,9 +120,11 @@ func (c *cluster) await(condition func(member int) error) {
 	}
 }
 
-// catchUp makes a linearizable read that needs no user. Afterwards, the member's serializable reads are current too.
+var linearizableRead = step{method: "AuthStatus", request: &pb.AuthStatusRequest{}} // needs no user
+
+// catchUp makes a linearizable read. Afterwards, the member's serializable reads are current too.
 func (c *cluster) catchUp(member int) error {
-	_, err := c.call(step{method: "AuthStatus", member: member, request: &pb.AuthStatusRequest{}})
+	_, err := c.call(linearizableRead.at(member))
 	return err
 }
 
