@@ -35,10 +35,8 @@ extern const struct client_method client_kv_range_stream;
       true)                                                                                        \
     X(lease_leases, "etcdserverpb.Lease/LeaseLeases", etcdserverpb__lease_leases_, true)           \
     X(lock, "v3lockpb.Lock/Lock", v3lockpb__lock_, false)                                          \
-    X(unlock, "v3lockpb.Lock/Unlock", v3lockpb__unlock_, false)                                    \
     X(election_campaign, "v3electionpb.Election/Campaign", v3electionpb__campaign_, false)         \
     X(election_observe, "v3electionpb.Election/Observe", v3electionpb__leader_, true)              \
-    X(election_resign, "v3electionpb.Election/Resign", v3electionpb__resign_, false)               \
     X(cluster_member_list, "etcdserverpb.Cluster/MemberList", etcdserverpb__member_list_, true)    \
     X(cluster_member_add, "etcdserverpb.Cluster/MemberAdd", etcdserverpb__member_add_, false)      \
     X(cluster_member_remove, "etcdserverpb.Cluster/MemberRemove", etcdserverpb__member_remove_,    \

@@ -5,6 +5,8 @@
 #include "client/client_internal.h"
 #include "client/h2.h"
 
+enum { KEEP_ALIVE_MS = 1000 };
+
 struct client_stream {
     const struct client_method *method;
     struct client_h2 *h2;
@@ -66,9 +68,9 @@ bool client_stream_send(struct client_stream *s, const ProtobufCMessage *message
     return ok;
 }
 
-enum client_stream_event client_stream_next(struct client_stream *s, uint64_t deadline_ms,
-                                            ProtobufCMessage **ret_response,
-                                            struct client_error *ret_error)
+static enum client_stream_event receive(struct client_stream *s, uint64_t deadline_ms,
+                                        ProtobufCMessage **ret_response,
+                                        struct client_error *ret_error)
 {
     struct slice message = { 0 };
     if (client_h2_receive(s->h2, deadline_ms, &message)) {
@@ -87,6 +89,18 @@ enum client_stream_event client_stream_next(struct client_stream *s, uint64_t de
     client_h2_finish(s->h2, &result);
     *ret_error = result.error;
     return CLIENT_STREAM_ENDED;
+}
+
+enum client_stream_event client_stream_next(struct client_stream *s, uint64_t deadline_ms,
+                                            ProtobufCMessage **ret_response,
+                                            struct client_error *ret_error)
+{
+    if (deadline_ms != UINT64_MAX)
+        return receive(s, deadline_ms, ret_response, ret_error);
+    enum client_stream_event event = CLIENT_STREAM_TIMEOUT;
+    while (event == CLIENT_STREAM_TIMEOUT)
+        event = receive(s, clock_now_ms() + KEEP_ALIVE_MS, ret_response, ret_error);
+    return event;
 }
 
 int client_stream_fd(const struct client_stream *s)

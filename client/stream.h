@@ -30,8 +30,8 @@ void client_stream_close(struct client_stream *s); /* accepts NULL */
 bool client_stream_send(struct client_stream *s, const ProtobufCMessage *message, bool is_last);
 
 /* Waits for the next response, indefinitely if deadline_ms is UINT64_MAX. The response belongs to
- * the caller, as with client_call. A timeout also checks on a silent server, so a caller that
- * calls this every second or so sees the stream end with UNAVAILABLE if the server hangs. */
+ * the caller, as with client_call. If the server hangs, the stream ends with UNAVAILABLE,
+ * provided that the caller waits indefinitely, or calls this every second or so. */
 enum client_stream_event client_stream_next(struct client_stream *s, uint64_t deadline_ms,
                                             ProtobufCMessage **ret_response,
                                             struct client_error *ret_error);

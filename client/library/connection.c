@@ -172,6 +172,18 @@ enum holdfast_status holdfast_open(const struct holdfast_options *options,
     return options ? open_with(h, options) : open_from_environment(h);
 }
 
+struct holdfast *connection_adopt(struct client *client, const struct client_options *options)
+{
+    struct holdfast *h = malloc(sizeof *h);
+    if (!h) {
+        client_close(client);
+        return NULL;
+    }
+    *h = (struct holdfast){ .client = client, .options = *options };
+    arena_init(&h->strings, LIBRARY_ARENA_BYTES_MAX);
+    return h;
+}
+
 void holdfast_close(struct holdfast *h)
 {
     if (!h)

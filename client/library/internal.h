@@ -5,7 +5,7 @@
 
 #include "base/arena.h"
 #include "client/client.h"
-#include "client/library/holdfast.h"
+#include "client/library/tool.h"
 
 #include "rpc.pb-c.h"
 
@@ -95,7 +95,5 @@ bool key_monitor_wait(const struct key_monitor *m);
 /* Makes the lease count as lost once the lock's key is deleted. Borrows the key until it is
  * revoked. */
 enum holdfast_status lease_monitor_lock(const struct holdfast_lock *lock);
-
-int lease_fd(const struct holdfast_lease *l); /* readable once the lease is lost */
 
 #endif

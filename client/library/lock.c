@@ -5,6 +5,7 @@
  * Each acquisition has a lease of its own. With a shared one, a put that was in doubt could arrive
  * after the release, and would hold the lock for as long as that lease is renewed. */
 #include <inttypes.h>
+#include <poll.h>
 #include <stdlib.h>
 
 #include "base/buffer.h"
@@ -17,6 +18,8 @@ struct lock {
     struct holdfast *h;
     struct buffer key;
     struct holdfast_range line; /* a prefix of the key */
+    int64_t revision;           /* at which the line was last read */
+    int stop_fd;
 };
 
 /* Creates the lease and the key, or whichever of them an earlier attempt has not. */
@@ -86,7 +89,8 @@ static enum holdfast_status predecessor_wait(struct lock *l, const struct holdfa
     if (clock_now_ms() < deadline_ms)
         status = holdfast_watch_open(l->h, range, &watch);
     if (status == HOLDFAST_OK)
-        status = watch_wait(watch, deadline_ms, lease_fd(l->held.lease));
+        status =
+            watch_wait(watch, deadline_ms, l->stop_fd >= 0 ? l->stop_fd : lease_fd(l->held.lease));
     holdfast_watch_close(watch);
     if (status == HOLDFAST_OK || status == HOLDFAST_COMPACTED || status == HOLDFAST_TIMEOUT)
         return fail(l->h, HOLDFAST_TIMEOUT, "another client holds the lock");
@@ -100,6 +104,8 @@ static enum holdfast_status attempt(struct lock *l, const struct holdfast_lock_o
     enum holdfast_status status = l->held.token == 0 ? enqueue(l, options) : HOLDFAST_OK;
     if (status == HOLDFAST_OK)
         status = predecessor_read(l, &r);
+    if (r)
+        l->revision = r->revision;
     if (r && !r->succeeded)
         status = fail(l->h, HOLDFAST_LOST, "the lock's key was deleted");
     else if (r && r->ops[0].kv_count > 0)
@@ -110,25 +116,26 @@ static enum holdfast_status attempt(struct lock *l, const struct holdfast_lock_o
     return status;
 }
 
-enum holdfast_status holdfast_lock_acquire(struct holdfast *h,
-                                           const struct holdfast_lock_options *options, int wait_ms,
-                                           struct holdfast_lock **ret_lock)
+enum holdfast_status lock_acquire_with(struct holdfast *h,
+                                       const struct holdfast_lock_options *options,
+                                       struct lock_wait wait, struct holdfast_lock **ret_lock)
 {
-    if (ret_lock)
-        *ret_lock = NULL;
-    if (!is_open(h) || !options || !options->name || !ret_lock)
-        return fail_null(h);
     struct lock *l = malloc(sizeof *l);
-    if (!l)
+    if (!l) {
+        holdfast_lease_revoke(wait.lease);
         return fail_no_memory(h);
-    *l = (struct lock){ .h = h, .key = buffer_growable(LIBRARY_ARENA_BYTES_MAX) };
-    uint64_t deadline_ms = deadline_after(wait_ms);
-    enum holdfast_status status = attempt(l, options, deadline_ms);
+    }
+    *l = (struct lock){ .held.lease = wait.lease,
+                        .h = h,
+                        .key = buffer_growable(LIBRARY_ARENA_BYTES_MAX),
+                        .stop_fd = wait.stop_fd };
+    struct pollfd stop = { .fd = wait.stop_fd, .events = POLLIN };
+    enum holdfast_status status = attempt(l, options, wait.deadline_ms);
     while ((status == HOLDFAST_TIMEOUT || status == HOLDFAST_UNAVAILABLE) &&
-           clock_now_ms() < deadline_ms) {
+           clock_now_ms() < wait.deadline_ms && poll(&stop, 1, 0) <= 0) {
         if (status == HOLDFAST_UNAVAILABLE)
             clock_sleep_ms(RETRY_MS);
-        status = attempt(l, options, deadline_ms);
+        status = attempt(l, options, wait.deadline_ms);
     }
     if (status == HOLDFAST_OK)
         status = lease_monitor_lock(&l->held);
@@ -139,6 +146,23 @@ enum holdfast_status holdfast_lock_acquire(struct holdfast *h,
     const struct client_error cause = h->error;
     holdfast_lock_release(&l->held);
     return fail(h, status, cause.message);
+}
+
+enum holdfast_status holdfast_lock_acquire(struct holdfast *h,
+                                           const struct holdfast_lock_options *options, int wait_ms,
+                                           struct holdfast_lock **ret_lock)
+{
+    if (ret_lock)
+        *ret_lock = NULL;
+    if (!is_open(h) || !options || !options->name || !ret_lock)
+        return fail_null(h);
+    const struct lock_wait wait = { .deadline_ms = deadline_after(wait_ms), .stop_fd = -1 };
+    return lock_acquire_with(h, options, wait, ret_lock);
+}
+
+int64_t lock_revision(const struct holdfast_lock *lock)
+{
+    return ((const struct lock *)lock)->revision;
 }
 
 enum holdfast_status holdfast_lock_release(struct holdfast_lock *lock)

@@ -203,6 +203,56 @@ def test_streams_survive_the_loss_of_their_token_and_their_connection():
         assert "keepalived" in renewer.line()
 
 
+def start_waiters(cluster, *flags):
+    """Starts `lock` and `elect` behind the keys app/l/0 and app/e/0."""
+    for name in "le":
+        cluster.ctl("put", f"app/{name}/0", "old")
+    waiters = [cluster.start(HOLDFASTCTL, *words.split(), *flags) for words in ("lock app/l --ttl 60", "elect app/e new")]
+    wait_until(lambda: len(cluster.get("app/")) == 4)
+    return waiters
+
+
+def test_holdfastctl_keeps_its_place_in_line_without_its_token_and_its_connection():
+    with SecureCluster(1) as cluster:
+        [node] = cluster.nodes
+        locker, candidate = start_waiters(cluster)
+        line = cluster.get("app/")
+        cluster.ctl("user", "passwd", "app", "--interactive=false", stdin=b"secret\n")
+        node.kill()
+        node.start().wait_ready()
+        assert cluster.get("app/") == line and locker.lines.empty() and candidate.lines.empty()
+        for name, waiter in ("app/l/", locker), ("app/e/", candidate):
+            cluster.ctl("del", f"{name}0")
+            assert waiter.line().startswith(name)
+        locker.process.terminate()
+        cluster.ctl("del", "--prefix", "app/e/")
+        assert (locker.wait(), candidate.wait()) == (0, 1) and not cluster.get("app/")
+
+
+def test_an_interrupted_holdfastctl_leaves_the_line():
+    with SecureCluster(1) as cluster:
+        for waiter in start_waiters(cluster):
+            waiter.process.terminate()
+            assert waiter.wait() == 1
+        assert len(cluster.get("app/")) == 2
+
+
+def test_waiters_and_observers_of_holdfastctl_leave_a_frozen_member():
+    with SecureCluster() as cluster:
+        observer = cluster.start(HOLDFASTCTL, "elect", "-l", "app/e")
+        locker, candidate = start_waiters(cluster)
+        assert [observer.line(), observer.line()] == ["app/e/0", "old"]
+        first = cluster.leader()
+        first.signal(signal.SIGSTOP)
+        os.waitpid(first.process.pid, os.WUNTRACED)
+        others = [node for node in cluster.nodes if node is not first]
+        for key in "app/l/0", "app/e/0":
+            wait_until(lambda: cluster.ctl("del", key, nodes=others, check=False).returncode == 0)
+        assert locker.line().startswith("app/l/")
+        assert [observer.line(), observer.line()] == [candidate.line(), "new"]
+        first.signal(signal.SIGCONT)
+
+
 def test_it_passes_over_a_member_without_a_leader(user):
     with Cluster(2, FAST) as broken, Cluster(1) as healthy:
         cut_off, other = broken.start().nodes

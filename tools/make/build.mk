@@ -139,7 +139,7 @@ GEN_O    := $(GEN_H:.h=.o)
 DAEMON_O := $(call objects,server/daemon/main.c storage/store/lmdb_calls.c)
 LIB_O    := $(filter-out $(DAEMON_O),$(call objects,base proto raft storage rpc client/*.c state backup server))
 LIB      := $(B)/libholdfast.a
-CTL_O    := $(call objects,tools/ctl)
+CTL_O    := $(call objects,tools/ctl client/library)
 BENCH_O  := $(call objects,tools/bench)
 
 $(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h: proto/%.proto

@@ -109,23 +109,22 @@ static uint32_t timeout_ms(const struct ctl *ctl, const struct flag *flag)
     return ms == 0 ? 1 : (uint32_t)ms;
 }
 
-bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_t count,
-                     struct client **ret_client, struct ctl_error *ret_error)
+bool ctl_client_open_keeping(const struct ctl *ctl, const struct slice *endpoints, size_t count,
+                             struct ctl_client_options *kept, struct client **ret_client,
+                             struct ctl_error *ret_error)
 {
-    char texts[CTL_ENDPOINT_COUNT_MAX][CLIENT_ENDPOINT_BYTES_MAX + 1];
-    const char *pointers[CTL_ENDPOINT_COUNT_MAX];
     ASSERT(count <= CTL_ENDPOINT_COUNT_MAX);
     for (size_t i = 0; i < count; i++) {
         if (endpoints[i].size > CLIENT_ENDPOINT_BYTES_MAX)
             return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "endpoint is too long: %.64s...",
                             (const char *)endpoints[i].data);
-        memcpy(texts[i], endpoints[i].data, endpoints[i].size);
-        texts[i][endpoints[i].size] = '\0';
-        pointers[i] = texts[i];
+        memcpy(kept->texts[i], endpoints[i].data, endpoints[i].size);
+        kept->texts[i][endpoints[i].size] = '\0';
+        kept->endpoints[i] = kept->texts[i];
     }
     int64_t receive_bytes = ctl_flag_int(&ctl->args, &ctl_max_recv_bytes_flag);
-    const struct client_options options = {
-        .endpoints = pointers,
+    kept->options = (struct client_options){
+        .endpoints = kept->endpoints,
         .endpoint_count = count,
         .resolve = resolver_lookup,
         .dial_timeout_ms = timeout_ms(ctl, &ctl_dial_timeout_flag),
@@ -143,7 +142,7 @@ bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_
         .trace = ctl_flag_bool(&ctl->args, &ctl_debug_flag),
     };
     struct client_error error;
-    if (!client_open(ret_client, &options, &error))
+    if (!client_open(ret_client, &kept->options, &error))
         return ctl_fail(ret_error, CTL_EXIT_BAD_CONNECTION, "%s", error.message);
     if (ctl->user[0] == '\0' || client_login(*ret_client, ctl->user, ctl->password, &error))
         return true;
@@ -152,6 +151,13 @@ bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_
     ctl_error_of_call(&error, ret_error);
     ret_error->code = CTL_EXIT_BAD_CONNECTION;
     return false;
+}
+
+bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_t count,
+                     struct client **ret_client, struct ctl_error *ret_error)
+{
+    struct ctl_client_options kept;
+    return ctl_client_open_keeping(ctl, endpoints, count, &kept, ret_client, ret_error);
 }
 
 void *ctl_ask(struct client *client, const struct client_method *method,

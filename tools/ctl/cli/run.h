@@ -63,6 +63,17 @@ bool ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_e
 bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_t count,
                      struct client **ret_client, struct ctl_error *ret_error) MUST_USE;
 
+struct ctl_client_options {
+    struct client_options options;
+    const char *endpoints[CTL_ENDPOINT_COUNT_MAX];
+    char texts[CTL_ENDPOINT_COUNT_MAX][CLIENT_ENDPOINT_BYTES_MAX + 1];
+};
+
+/* Like ctl_client_open, and keeps the options, with which more clients can be opened. */
+bool ctl_client_open_keeping(const struct ctl *ctl, const struct slice *endpoints, size_t count,
+                             struct ctl_client_options *kept, struct client **ret_client,
+                             struct ctl_error *ret_error) MUST_USE;
+
 /* Declares an arena for responses, which is freed at the end of the enclosing block. Its only bound
  * is --max-recv-bytes for each response, so a long loop must declare it in its body. */
 #define CTL_ARENA(name) \

@@ -1,8 +1,8 @@
 #include <inttypes.h>
 
 #include "base/number.h"
+#include "client/keep_alive.h"
 #include "tools/ctl/cli/call.h"
-#include "tools/ctl/cli/keep_alive.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 
@@ -265,6 +265,29 @@ static bool on_renewed(void *owner, const Etcdserverpb__LeaseKeepAliveResponse *
     return !ctl_flag_bool(&ctl->args, &once_flag);
 }
 
+static enum client_renew_end keep_alive(struct ctl *ctl, int64_t id, struct ctl_error *ret_error)
+{
+    struct client_lease lease = {
+        .id = id,
+        .timeout_ms =
+            (uint32_t)min_u64(ctl_flag_ms(&ctl->args, &ctl_command_timeout_flag), UINT32_MAX),
+        .stop_fd = -1,
+        .on_renewed = on_renewed,
+        .owner = ctl,
+    };
+    struct client *client;
+    struct client_error why = { 0 };
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
+        return CLIENT_RENEW_FAILED;
+    enum client_renew_end end = client_keep_alive(client, &lease, &why);
+    if (end == CLIENT_RENEW_FAILED)
+        ctl_error_of_call(&why, ret_error);
+    else if (end == CLIENT_RENEW_LOST)
+        ctl_fail(ret_error, CTL_EXIT_ERROR, "etcdserver: requested lease not found");
+    client_close(client);
+    return end;
+}
+
 static enum ctl_exit keep_alive_run(struct ctl *ctl)
 {
     struct ctl_error error;
@@ -276,7 +299,7 @@ static enum ctl_exit keep_alive_run(struct ctl *ctl)
          ctl_printer_check(ctl, &keep_alive_printer, &error);
     if (!ok)
         return ctl_report(ctl, &error);
-    enum client_renew_end end = ctl_keep_alive(ctl, id, -1, on_renewed, ctl, &error);
+    enum client_renew_end end = keep_alive(ctl, id, &error);
     if (end == CLIENT_RENEW_FAILED ||
         (end == CLIENT_RENEW_LOST && ctl_flag_bool(&ctl->args, &once_flag))) {
         error.code = CTL_EXIT_BAD_CONNECTION;

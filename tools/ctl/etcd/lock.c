@@ -1,32 +1,35 @@
-/* lock and elect. Both use a session and the cluster's Lock and Election services. */
+/* lock and elect. Both wait in line with libholdfast's lock, which outlasts members and tokens. */
 #include <inttypes.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/signalfd.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/number.h"
+#include "client/library/tool.h"
 #include "client/stream.h"
-#include "tools/ctl/cli/keep_alive.h"
 #include "tools/ctl/cli/program.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/kv_printer.h"
 
 #include "election.pb-c.h"
-#include "lock.pb-c.h"
 
 static const struct flag ttl_flag =
     FLAG("ttl", FLAG_INT, "10", "session TTL: seconds until a crashed client loses the lock");
 static const struct flag listen_flag = FLAG(
     "listen", FLAG_BOOL, "false", "observe the election instead of campaigning", .letter = 'l');
 
-enum { ELECTION_TTL_S = 60, OBSERVE_RETRY_MS = 250 };
+enum { SESSION_TTL_S = 60, OBSERVE_RETRY_MS = 250 };
 
 /* Prints the key that represents the lock or the leadership, in the format of `get`. */
-static bool key_show(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error *ret_error)
+static bool key_show(struct ctl *ctl, struct holdfast_bytes key, struct ctl_error *ret_error)
 {
     CTL_ARENA(arena);
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = key;
+    request.key = pb_of_slice(slice_of(key.data, key.size));
     const Etcdserverpb__RangeResponse *response =
         ctl_call(ctl, &client_kv_range, &request.base, &arena, ret_error);
     if (!response)
@@ -38,108 +41,133 @@ static bool key_show(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error 
     return exists || ctl_fail(ret_error, CTL_EXIT_ERROR, "lock lost on init");
 }
 
-/* ---- lock ---- */
+/* ---- sessions ---- */
 
-static bool unlock(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error *ret_error)
+struct session {
+    struct holdfast_lock_options options;
+    const char *expired; /* the error if the lease is lost */
+    bool runs_program;
+    struct holdfast *h;
+    struct holdfast_lock *lock;
+    int signal_fd;
+    int stop_fd; /* readable after SIGINT, SIGTERM or the loss of the lease */
+};
+
+static bool is_readable(int fd, int wait_ms)
 {
-    CTL_ARENA(arena);
-    V3lockpb__UnlockRequest request = V3LOCKPB__UNLOCK_REQUEST__INIT;
-    request.key = key;
-    return ctl_call(ctl, &client_unlock, &request.base, &arena, ret_error);
+    return poll(&(struct pollfd){ .fd = fd, .events = POLLIN }, 1, wait_ms) > 0;
+}
+
+/* From here on, SIGINT and SIGTERM end the session's waits instead of the program. */
+static bool stop_open(struct session *s, const struct holdfast_lease *lease)
+{
+    struct epoll_event event = { .events = EPOLLIN };
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    s->signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
+    s->stop_fd = epoll_create1(EPOLL_CLOEXEC);
+    return epoll_ctl(s->stop_fd, EPOLL_CTL_ADD, s->signal_fd, &event) == 0 &&
+           epoll_ctl(s->stop_fd, EPOLL_CTL_ADD, lease_fd(lease), &event) == 0 &&
+           pthread_sigmask(SIG_BLOCK, &signals, NULL) == 0;
+}
+
+/* Fails if the cluster grants no lease. After that, it waits for as long as the lease lives. */
+static bool session_acquire(struct session *s, struct ctl_error *ret_error)
+{
+    struct lock_wait wait = { .deadline_ms = UINT64_MAX };
+    if (holdfast_lease_grant(s->h, s->options.ttl_s, &wait.lease) != HOLDFAST_OK)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", holdfast_error(s->h));
+    if (!stop_open(s, wait.lease)) {
+        holdfast_lease_revoke(wait.lease);
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "too many open files");
+    }
+    wait.stop_fd = s->stop_fd;
+    enum holdfast_status status = lock_acquire_with(s->h, &s->options, wait, &s->lock);
+    if (is_readable(s->signal_fd, 0))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "context canceled");
+    return status == HOLDFAST_OK ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s",
+                    status == HOLDFAST_LOST ? s->expired : holdfast_error(s->h));
 }
 
 /* Runs the rest of the command line as a program while the lock is held. */
-static bool run_locked(struct ctl *ctl, const V3lockpb__LockResponse *held,
+static bool run_locked(struct ctl *ctl, const struct holdfast_lock *lock,
                        struct ctl_error *ret_error)
 {
     char *key = NULL;
     char *revision = NULL;
-    struct ctl_error unlocked;
-    int length = asprintf(&key, "ETCD_LOCK_KEY=%.*s", (int)held->key.len, (char *)held->key.data);
+    int length = asprintf(&key, "ETCD_LOCK_KEY=%s", lock->fence.key.data);
     if (length >= 0)
-        length = asprintf(&revision, "ETCD_LOCK_REV=%" PRId64, held->header->revision);
+        length = asprintf(&revision, "ETCD_LOCK_REV=%" PRId64, lock_revision(lock));
     bool ok = length >= 0 || ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     ok = ok && ctl_program_run(ctl->args.arguments + 1, ctl->args.argument_count - 1,
                                (char *[]){ key, revision, NULL }, ret_error);
-    if (!unlock(ctl, held->key, &unlocked) && ok) {
-        *ret_error = unlocked;
-        ok = false;
-    }
     free(key);
     free(revision);
     return ok;
 }
 
-static bool hold_lock(struct ctl *ctl, struct ctl_session *session,
-                      const V3lockpb__LockResponse *held, struct ctl_error *ret_error)
+static bool session_hold(struct ctl *ctl, const struct session *s, struct ctl_error *ret_error)
 {
-    if (ctl->args.argument_count > 1)
-        return run_locked(ctl, held, ret_error);
-    if (!key_show(ctl, held->key, ret_error))
+    if (s->runs_program)
+        return run_locked(ctl, s->lock, ret_error);
+    if (!key_show(ctl, s->lock->fence.key, ret_error))
         return false;
-    if (!ctl_session_wait(session))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "session expired");
-    return unlock(ctl, held->key, ret_error);
+    while (!is_readable(s->stop_fd, -1))
+        continue;
+    return is_readable(s->signal_fd, 0) || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->expired);
 }
+
+static bool session_run(struct ctl *ctl, struct session *s, struct ctl_error *ret_error)
+{
+    struct ctl_client_options kept;
+    struct client *client;
+    if (!ctl_client_open_keeping(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &kept, &client,
+                                 ret_error))
+        return false;
+    s->h = connection_adopt(client, &kept.options);
+    s->options.name = ctl_argument(ctl, 0);
+    s->signal_fd = s->stop_fd = -1;
+    bool ok = session_acquire(s, ret_error) && session_hold(ctl, s, ret_error);
+    if (holdfast_lock_release(s->lock) != HOLDFAST_OK && ok)
+        ok = ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", holdfast_error(s->h));
+    if (s->signal_fd >= 0)
+        close(s->signal_fd);
+    if (s->stop_fd >= 0)
+        close(s->stop_fd);
+    holdfast_close(s->h);
+    return ok;
+}
+
+/* ---- lock ---- */
 
 static enum ctl_exit lock_run(struct ctl *ctl)
 {
     struct ctl_error error;
-    struct ctl_session *session = NULL;
-    ProtobufCMessage *response = NULL;
-    V3lockpb__LockRequest request = V3LOCKPB__LOCK_REQUEST__INIT;
+    int64_t ttl_s = ctl_flag_int(&ctl->args, &ttl_flag);
+    struct session s = {
+        .options.ttl_s = ttl_s > 0 ? (int)min_u64((uint64_t)ttl_s, INT32_MAX) : SESSION_TTL_S,
+        .expired = "session expired",
+        .runs_program = ctl->args.argument_count > 1,
+    };
     bool ok = ctl->args.argument_count > 0 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
                        "lock takes a lock name argument and an optional command to execute");
-    ok = ok && ctl_printer_check(ctl, &ctl_printer_get, &error) &&
-         ctl_session_open(ctl, ctl_flag_int(&ctl->args, &ttl_flag), &session, &error);
-    if (ok) {
-        request.name = pb_of_slice(ctl->args.arguments[0]);
-        request.lease = ctl_session_lease(session);
-        ok = ctl_session_call(session, &client_lock, &request.base, &response, &error);
-    }
-    if (ok) {
-        ok = hold_lock(ctl, session, (const void *)response, &error);
-        protobuf_c_message_free_unpacked(response, NULL);
-    }
-    ctl_session_close(session);
+    ok = ok && ctl_printer_check(ctl, &ctl_printer_get, &error) && session_run(ctl, &s, &error);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
 /* ---- elect ---- */
 
-static bool lead(struct ctl *ctl, struct ctl_session *session, V3electionpb__LeaderKey *leader,
-                 struct ctl_error *ret_error)
-{
-    CTL_ARENA(arena);
-    V3electionpb__ResignRequest request = V3ELECTIONPB__RESIGN_REQUEST__INIT;
-    request.leader = leader;
-    if (!key_show(ctl, leader->key, ret_error))
-        return false;
-    if (!ctl_session_wait(session))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "elect: session expired");
-    return ctl_call(ctl, &client_election_resign, &request.base, &arena, ret_error);
-}
-
 static bool campaign(struct ctl *ctl, struct ctl_error *ret_error)
 {
-    struct ctl_session *session = NULL;
-    ProtobufCMessage *response = NULL;
-    V3electionpb__CampaignRequest request = V3ELECTIONPB__CAMPAIGN_REQUEST__INIT;
-    if (!ctl_session_open(ctl, ELECTION_TTL_S, &session, ret_error))
-        return false;
-    request.name = pb_of_slice(ctl->args.arguments[0]);
-    request.value = pb_of_slice(ctl->args.arguments[1]);
-    request.lease = ctl_session_lease(session);
-    bool ok =
-        ctl_session_call(session, &client_election_campaign, &request.base, &response, ret_error);
-    if (ok) {
-        ok = lead(ctl, session, ((V3electionpb__CampaignResponse *)(void *)response)->leader,
-                  ret_error);
-        protobuf_c_message_free_unpacked(response, NULL);
-    }
-    ctl_session_close(session);
-    return ok;
+    struct session s = {
+        .options = { .value = holdfast_text(ctl_argument(ctl, 1)), .ttl_s = SESSION_TTL_S },
+        .expired = "elect: session expired",
+    };
+    return session_run(ctl, &s, ret_error);
 }
 
 static void exit_on_signal(int signal_number)
