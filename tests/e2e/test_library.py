@@ -229,6 +229,18 @@ def test_holdfastctl_keeps_its_place_in_line_without_its_token_and_its_connectio
         assert (locker.wait(), candidate.wait()) == (0, 1) and not cluster.get("app/")
 
 
+def test_holdfastctl_observes_an_election_in_etcd_after_the_loss_of_its_token():
+    with SecureCluster(1, type("Server", (TlsNode,), {"program": Etcd.program})) as cluster:
+        for key in "app/e/0", "app/e/1":
+            cluster.ctl("put", key, "v")
+        observer = cluster.start(HOLDFASTCTL, "elect", "-l", "app/e")
+        assert [observer.line(), observer.line()] == ["app/e/0", "v"]
+        cluster.ctl("user", "passwd", "app", "--interactive=false", stdin=b"secret\n")
+        cluster.ctl("del", "app/e/0")
+        assert observer.line() == "app/e/1"
+        assert cluster.start(HOLDFASTCTL, "elect", "-l", "forbidden").wait() == 1
+
+
 def test_an_interrupted_holdfastctl_leaves_the_line():
     with SecureCluster(1) as cluster:
         for waiter in start_waiters(cluster):

@@ -199,6 +199,21 @@ static void leaders_show(struct ctl *ctl, struct client_stream *stream, int64_t 
     }
 }
 
+/* etcd ends the stream without an error, whatever went wrong. A read reveals the error, or renews
+ * the token. */
+static bool election_is_readable(const struct ctl *ctl, struct client *client,
+                                 struct client_error *ret_why)
+{
+    char *prefix;
+    if (asprintf(&prefix, "%s/", ctl_argument(ctl, 0)) < 0)
+        return false;
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = pb_of_slice(slice_of_text(prefix));
+    bool ok = client_call(client, &client_kv_range, &request.base, NULL, ret_why);
+    free(prefix);
+    return ok;
+}
+
 /* Runs until a signal terminates the program. Once connected, it waits out any outage. */
 static bool observe(struct ctl *ctl, struct ctl_error *ret_error)
 {
@@ -217,8 +232,9 @@ static bool observe(struct ctl *ctl, struct ctl_error *ret_error)
         } else if (is_first) {
             break;
         }
-        bool is_renewed =
-            client_needs_login(client, why.message) && client_renew_token(client, &why);
+        bool is_renewed = why.code == GRPC_OK ? election_is_readable(ctl, client, &why)
+                                              : client_needs_login(client, why.message) &&
+                                                    client_renew_token(client, &why);
         bool is_outage = why.code == GRPC_UNAVAILABLE || why.code == GRPC_DEADLINE_EXCEEDED;
         if (!is_renewed && (!is_outage || client_was_rejected(client)))
             break;
