@@ -300,7 +300,10 @@ void api_call_abort_unknown(struct api_call *call, const char *text)
 
 void api_call_interrupt(struct api_call *call, enum etcd_error error)
 {
-    if (error == ETCD_E_INVALID_AUTH_TOKEN || error == ETCD_E_USER_EMPTY) {
+    bool needs_login = error == ETCD_E_INVALID_AUTH_TOKEN || error == ETCD_E_USER_EMPTY;
+    if (call->interrupted && (needs_login || error == ETCD_E_STOPPED))
+        call->interrupted(call->owner);
+    if (needs_login) {
         call->audit.error = error;
         abort_as(call, GRPC_UNAVAILABLE, etcd_error_text(error));
     } else {

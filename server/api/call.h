@@ -72,6 +72,7 @@ struct api_call {
 
     void *owner; /* handler state, kept between the messages of a stream */
     void (*cancelled)(void *owner, struct api_call *call);
+    void (*interrupted)(void *owner); /* may send last responses (api_call_interrupt) */
     void (*drained)(void *owner, struct api_call *call);
 };
 

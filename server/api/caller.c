@@ -272,12 +272,9 @@ enum etcd_error caller_check_stream(struct api_call *call)
             return ETCD_OK;
         return user->exists ? ETCD_E_INVALID_AUTH_TOKEN : ETCD_E_PERMISSION_DENIED;
     }
-    if (!(call->method->traits & API_RETRIED))
-        return ETCD_OK;
-    /* The stream may be older than authentication. A client certificate lets it continue. */
-    if (token_of(call).size == 0)
-        caller_set_user(call);
-    return call->user.size > 0 ? ETCD_OK : ETCD_E_USER_EMPTY;
+    /* The stream is older than authentication. Its client may have a password as well as a
+     * certificate, so only a new stream can tell who it is. */
+    return call->method->traits & API_RETRIED ? ETCD_E_USER_EMPTY : ETCD_OK;
 }
 
 static enum etcd_error range_authorise(struct api_call *call, const struct key_range *range)

@@ -372,7 +372,7 @@ def test_more_matches_than_a_live_batch_holds():
                 assert [event[1] for event in watcher.events(keys + 1)] == names + [b"k"]
 
 
-def test_a_watch_can_resume_after_response_memory_ran_out():
+def test_events_wait_for_response_memory():
     with Cluster(1, [f"--max-response-memory-bytes={64 * MB}"]) as cluster:
         node = cluster.start().nodes[0]
         options = [*SMALL_WINDOW, ("grpc.max_receive_message_length", -1)]
@@ -386,10 +386,9 @@ def test_a_watch_can_resume_after_response_memory_ran_out():
             wait_until(lambda: metric(node, "holdfast_response_bytes") >= 30 * MB)
             first.cancel(0)  # its response must not double the buffer
             second.create(**watch)
-            assert second.status() == ("UNAVAILABLE", "holdfast: too many requests; try again")
+            wait_until(lambda: metric(node, "holdfast_responses_refused_total") > 0)
             assert first.events(30) and first.next().canceled
-            first.create(**watch)
-            assert first.events(30)
+            assert second.events(30)
 
 
 def test_enabling_authentication_interrupts_watches():
@@ -397,6 +396,21 @@ def test_enabling_authentication_interrupts_watches():
         stream.create(key=b"both")
         create_users(cluster.endpoints).channel.close()
         assert stream.status() == ("UNAVAILABLE", EMPTY[1])
+
+
+@pytest.mark.parametrize("cause", ["auth enable", "shutdown"])
+def test_a_quiet_watch_can_resume_past_a_compaction(cause):
+    with Cluster(1, FLAGS) as cluster, Client(cluster.start().endpoints) as client, Stream(client) as stream:
+        stream.create(key=b"quiet")
+        revision = [client.put(b"other", b"").header.revision for _ in range(3)][-1]
+        client.kv.Compact(pb.CompactionRequest(revision=revision))
+        if cause == "shutdown":
+            cluster.nodes[0].stop()
+        else:
+            create_users(cluster.endpoints).channel.close()
+        progress = stream.next()
+        assert (progress.watch_id, progress.canceled) == (0, False) and progress.header.revision >= revision
+        assert stream.status()[0] == "UNAVAILABLE"
 
 
 def test_a_watch_is_retried_if_the_member_does_not_know_the_token_key_yet():
@@ -417,6 +431,8 @@ def test_a_stream_keeps_its_login_when_its_token_is_outdated():
                 Stream(ann, ann.metadata) as stream:
             stream.create(key=b"r1")
             root.call(root.auth.RoleAdd, pb.AuthRoleAddRequest(name="new"))
-            assert "revision of auth store is old" in ann.watch_reason(key=b"r2")
+            with Stream(ann, ann.metadata) as later:
+                assert DENIED[1] in later.try_create(key=b"w").cancel_reason
+                later.create(key=b"r2")
             stream.create(key=b"r2")
             assert DENIED[1] in stream.try_create(key=b"w").cancel_reason
