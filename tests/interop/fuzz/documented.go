@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	epb "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 )
@@ -57,6 +58,15 @@ func (p *pair) isIncomparable(s step) bool {
 	// Documented: "It refuses a negative revision"
 	if r, ok := s.request.(*pb.HashKVRequest); ok {
 		return p.isCompaction[r.Revision] || r.Revision < 0
+	}
+	// Documented: "If the oldest keys of an election were created in one transaction"
+	if r, ok := s.request.(*epb.LeaderRequest); ok {
+		response, _ := p.etcd.call(asRoot("Range", &pb.RangeRequest{
+			Key: fmt.Appendf(nil, "%s/", r.Name), RangeEnd: fmt.Appendf(nil, "%s0", r.Name),
+			SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND, Limit: 2,
+		}))
+		oldest := response.(*pb.RangeResponse).Kvs
+		return len(oldest) == 2 && oldest[0].CreateRevision == oldest[1].CreateRevision
 	}
 	// Documented: "A range whose end is not after its start requires permission on its start key"
 	return p.authEnabled && s.user != "root" && slices.ContainsFunc(partsOf[keyRange](s.request), isEmpty)
