@@ -56,8 +56,9 @@ func (p *pair) isIncomparable(s step) bool {
 	}
 	// Documented: "For the revision of a recent compaction"
 	// Documented: "It refuses a negative revision"
+	// Documented: "A compaction at revision 0"
 	if r, ok := s.request.(*pb.HashKVRequest); ok {
-		return p.isCompaction[r.Revision] || r.Revision < 0
+		return p.isCompaction[r.Revision] || r.Revision < 0 || p.isCompaction[0] && p.compacted == 0
 	}
 	// Documented: "If the oldest keys of an election were created in one transaction"
 	if r, ok := s.request.(*epb.LeaderRequest); ok {
