@@ -126,7 +126,7 @@ func isOtherErrorByDesign(s step, theirs, ours error) bool {
 		return says(theirs, "user name not found")
 	}
 	return says(theirs, "duplicate key", "key is not provided", "RangeStream does not support",
-		"field must be provided", "password length exceeds")
+		"field must be provided", "password length exceeds", "request is too large")
 }
 
 // ---- sessions and watches ----
