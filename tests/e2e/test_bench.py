@@ -45,7 +45,7 @@ def test_workload(node, workload):
     assert seen["empty_answers"] == 0
     latency = seen["latency_us"]
     assert 0 < latency["min"] <= latency["p50"] <= latency["p99"] <= latency["p9999"]
-    assert latency["p9999"] <= latency["max"]
+    assert latency["p9999"] <= latency["max"] == max(seen["max_us_by_second"])
     assert seen["bytes_sent"] > 0 and seen["bytes_received"] > 0
     assert seen["server_cpu_us_per_op"] is not None
 

@@ -35,9 +35,10 @@ def txn(compare=(), success=(), failure=()):
 
 
 class Client:
-    def __init__(self, endpoint, options=()):
-        self.channel = grpc.insecure_channel(endpoint, options=[
-            ("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1), *options])
+    def __init__(self, endpoint, options=(), credentials=None):
+        options = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1), *options]
+        self.channel = (grpc.secure_channel(endpoint, credentials, options) if credentials else
+                        grpc.insecure_channel(endpoint, options))
         self.kv = pb.KVStub(self.channel)
         self.maintenance = pb.MaintenanceStub(self.channel)
         self.cluster = pb.ClusterStub(self.channel)

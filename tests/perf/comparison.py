@@ -9,7 +9,8 @@ def label(system, tls):
 
 
 class Comparison:
-    """`ratio` is the factor by which Holdfast's median is better, and `ratios` has that of each pair of runs."""
+    """`ratio` is the factor by which Holdfast's median is better, and `ratios` has that of each pair of runs.
+    A write rate has no ratio if either store was still growing."""
 
     def __init__(self, row, results, tls=False):
         self.row = row
@@ -17,13 +18,15 @@ class Comparison:
         self.theirs, self.ours = results.median(*theirs), results.median(*ours)
         self.frozen = [results.median(*key[:2], "frozen_percent") if row.metric == "p99_ms" else None
                        for key in (theirs, ours)]
+        self.growing = [row.metric == "writes_per_s" and any(results.values(*key[:2], "is_growing"))
+                        for key in (theirs, ours)]
         self.ratio = self.ratio_of(self.theirs, self.ours)
         theirs, ours = results.by_pair(*theirs), results.by_pair(*ours)
         ratios = (self.ratio_of(theirs[pair], ours[pair]) for pair in ours if pair in theirs)
         self.ratios = [ratio for ratio in ratios if ratio is not None]
 
     def ratio_of(self, theirs, ours):
-        if not theirs or not ours:
+        if not theirs or not ours or any(self.growing):
             return None
         return ours / theirs if self.row.unit == "/s" else theirs / ours
 

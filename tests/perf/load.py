@@ -9,7 +9,7 @@ from machine import Aborted
 
 EXTRA_S = 300  # a run that exceeds its duration by this much is considered hung
 UNTIL_DONE_S = 7200  # timeout for runs with a fixed amount of work
-SAMPLE_S = 0.5
+SAMPLE_S = 0.25
 
 
 class Bench:
@@ -26,9 +26,7 @@ class Bench:
                 "--json", "-", "--quiet", *map(str, arguments), workload]
 
     def start(self, endpoints, pids, workload, arguments):
-        return subprocess.Popen(self.command(endpoints, pids, workload, arguments),
-                                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                stderr=subprocess.PIPE, text=True, start_new_session=True)
+        return spawn(self.command(endpoints, pids, workload, arguments))
 
     def run(self, endpoints, pids, workload, arguments, limit_s=UNTIL_DONE_S, watch=None):
         """Returns the run's JSON output. Calls `watch` periodically while it runs."""
@@ -37,13 +35,16 @@ class Bench:
     def limit(self, directory, rounds):
         command = [self.program, "--dir", directory, "--rounds", str(rounds), "--json", "-",
                    "--quiet", "limit"]
-        return finish(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                       stderr=subprocess.PIPE, text=True, start_new_session=True),
-                      EXTRA_S)
+        return finish(spawn(command), EXTRA_S)
 
 
-def finish(process, limit_s, watch=None):
-    """Waits for holdfast-bench and returns its output. The process is reaped even on an exception."""
+def spawn(command):
+    return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                            text=True, start_new_session=True)
+
+
+def finish(process, limit_s, watch=None, parse=json.loads):
+    """Waits for a load generator and returns its output. The process is reaped even on an exception."""
     deadline = time.monotonic() + limit_s
     try:
         while True:
@@ -61,7 +62,7 @@ def finish(process, limit_s, watch=None):
         raise
     if process.returncode != 0 or not out.strip():
         raise Aborted(f"{' '.join(process.args)} exited with status {process.returncode}: {err.strip()}")
-    return json.loads(out)
+    return parse(out)
 
 
 def stop(process):
@@ -79,6 +80,7 @@ def metrics(raw):
     latency = raw.get("latency_us") or {}
     found = {
         "ops_per_s": raw.get("ops_per_s"),
+        "gap_ms": raw.get("longest_gap_ms"),
         "cpu_us": raw.get("server_cpu_us_per_op"),
         "events_per_s": raw.get("events_per_s") or None,
         "event_cpu_us": raw.get("server_cpu_us_per_event") or None,

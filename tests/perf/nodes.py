@@ -27,7 +27,9 @@ class Transport:
     def use_tls(self, ctl, directory):
         shutil.rmtree(directory, ignore_errors=True)
         subprocess.run([ctl, "certs", directory, "all=127.0.0.1"], check=True, capture_output=True)
-        ca, cert, key = (os.path.join(directory, name) for name in ("ca.crt", "all.crt", "all.key"))
+        return self.use_certificate(*(os.path.join(directory, name) for name in ("ca.crt", "all.crt", "all.key")))
+
+    def use_certificate(self, ca, cert, key):
         self.is_tls = True
         self.scheme = "https"
         self.client_flags = ["--cacert", ca, "--cert", cert, "--key", key]
@@ -57,8 +59,8 @@ class Node(cluster.Node):
 class Cluster(cluster.Cluster):
     """Three nodes in a fresh directory, and optionally in network namespaces. Entering it waits for a leader."""
 
-    def __init__(self, system, directory, ctl, spaces=None):
-        super().__init__(NODES, directory=directory, node_class=Node)
+    def __init__(self, system, directory, ctl, spaces=None, size=NODES):
+        super().__init__(size, directory=directory, node_class=Node)
         self.system = system
         self.ctl = ctl
         for slot, node in enumerate(self.nodes):
@@ -66,7 +68,7 @@ class Cluster(cluster.Cluster):
             if spaces:
                 node.address, node.prefix = f"10.0.0.{slot + 1}", ["nsenter", f"--net={spaces[slot]}"]
         members = ",".join(f"{n.name}={n.peer_url}" for n in self.nodes)
-        for node, http_port in zip(self.nodes, cluster.free_ports(NODES)):
+        for node, http_port in zip(self.nodes, cluster.free_ports(size)):
             node.flags = ["--initial-cluster", members, *FLAGS, *system.transport.node_flags,
                           # Otherwise etcd serves gRPC over TLS through Go's HTTP server, which is much slower.
                           "--listen-client-http-urls", f"{node.scheme}://{node.address}:{http_port}"]

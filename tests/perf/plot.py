@@ -1,9 +1,11 @@
 """Draws the plots in docs/performance.md with gnuplot."""
 
+import functools
 import shutil
 import subprocess
 
 import rows
+import steady
 from comparison import ETCD, HOLDFAST, Comparison
 
 PERCENTILES = (("p50_ms", 50), ("p90_ms", 90), ("p99_ms", 99), ("p999_ms", 99.9))
@@ -14,6 +16,7 @@ CANVAS = "set terminal svg size 820,420 font 'sans-serif,13' background 'white';
 COLORS = {ETCD: "#909090", HOLDFAST: "#2060a0"}
 NAMES = {ETCD: "etcd", HOLDFAST: "Holdfast"}
 TLS_COLOR = "#8fb8e0"
+SAMPLES_PER_RATE = 4
 
 
 def is_available():
@@ -69,11 +72,50 @@ def throughput_script(results, path):
         "plot " + ", ".join(bars)]) + "\n"
 
 
-def draw(results, directory):
-    """Writes the plots for which there are enough results; returns their names."""
+def series_of(raw):
+    """Returns the points of each panel. Only holdfast-bench reports its latency over time."""
+    samples = [steady.Sample(*sample) for sample in raw["samples"]]
+    steps = [*samples[:-SAMPLES_PER_RATE:SAMPLES_PER_RATE], samples[-1]]
+    return {"writes per second": [(b.time_s, steady.rate(a, b)) for a, b in zip(steps, steps[1:])],
+            "slowest request in ms": [(i + 1, us / 1000) for i, us in enumerate(raw.get("max_us_by_second", ())) if us],
+            "size of the store in MB": [(s.time_s, s.size_bytes / 1e6) for s in samples]}
+
+
+def over_time_script(workload, results, path):
+    """Plots the rate, the latency and the size above each other."""
+    runs, blocks, panels = results.of([workload]).runs, [], {}
+    for run in runs:
+        for label, points in series_of(run["raw"]).items():
+            if points:
+                name = f"$d{len(blocks)}"
+                blocks.append("\n".join([f"{name} << EOD", *(f"{x:g} {y:g}" for x, y in points), "EOD"]))
+                panels.setdefault(label, []).append(
+                    f"{name} with lines lc rgb '{COLORS[run['system']]}' lw 2 title '{NAMES[run['system']]}'")
+    if not panels:
+        return None
+    title = rows.row_of(workload).title.replace("`", "")  # gnuplot would run it as a command
+    return "\n".join([
+        *blocks, f"{CANVAS.replace(',420', ',620')}; set output '{path}'",
+        f'set multiplot layout {len(panels)},1 title "{title}"',
+        "set grid; set lmargin 12; set rmargin 16; set key at screen 1, graph 1; set format x '%g s'",
+        f"set xrange [0:{max(run['raw']['seconds'] for run in runs):g}]; set yrange [0:*]",
+        *(f"set ylabel '{label}'; plot {', '.join(curves)}; unset key" for label, curves in panels.items()),
+        "unset multiplot"]) + "\n"
+
+
+def over_time(workloads):
+    return {f"performance-{name}.svg": functools.partial(over_time_script, name) for name in workloads}
+
+
+SHORT = {"performance-throughput.svg": throughput_script, "performance-latency.svg": latency_script}
+SUSTAINED = over_time(("sustained-small", "sustained-kubernetes", "sustained-large"))
+ALL = SHORT | over_time(w.name for w in rows.SUSTAINED if w.compact_every_s)
+
+
+def draw(plots, results, directory):
+    """Writes those of the plots for which there are enough results; returns their names."""
     made = []
-    for name, script_of in (("performance-throughput.svg", throughput_script),
-                            ("performance-latency.svg", latency_script)):
+    for name, script_of in plots.items():
         script = script_of(results, f"{directory}/{name}")
         if script:
             subprocess.run(["gnuplot"], input=script, text=True, check=True)

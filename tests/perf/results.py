@@ -7,6 +7,8 @@ import json
 import os
 import statistics
 
+import rows
+
 
 class Results:
     def __init__(self, about, runs=None, path=None):
@@ -22,11 +24,14 @@ class Results:
 
     @staticmethod
     def merged(parts):
-        """Merges the results of several invocations, keeping the metadata of the first."""
+        """Merges the results of several invocations, keeping the metadata of the first. A sustained workload
+        has only one run, so a later one replaces it."""
         whole = Results(parts[0].about)
         for part in parts:
             if part.about["versions"] != whole.about["versions"]:
                 raise ValueError("cannot merge results from different versions")
+            repeated = {(r["system"], r["workload"]) for r in part.runs if r["workload"] in rows.GROUPS["sustained"]}
+            whole.runs = [r for r in whole.runs if (r["system"], r["workload"]) not in repeated]
             # Renumber the pairs, as if they came from a single invocation.
             first = 1 + max((r["pair"] for r in whole.runs), default=-1)
             whole.runs += [{**r, "pair": first + r["pair"]} for r in part.runs]
@@ -45,6 +50,9 @@ class Results:
             json.dump({"about": self.about, "runs": self.runs}, file, indent=1)
             file.write("\n")
         os.replace(self.path + ".new", self.path)
+
+    def of(self, workloads):
+        return Results(self.about, [r for r in self.runs if r["workload"] in workloads])
 
     def values(self, system, workload, metric):
         return [r["figures"][metric] for r in self.runs

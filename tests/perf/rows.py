@@ -6,7 +6,6 @@ shows one metric of a workload.
 
 from dataclasses import dataclass
 
-KEY_BYTES = 8
 MILLION = 1_000_000
 
 
@@ -20,7 +19,6 @@ class Workload:
     value_bytes: int = 256
     more: tuple = ()
     warm_up_s: int = 1
-    counts_bytes: bool = False  # those written to the disk
 
     def arguments(self):
         return ["--connections", self.connections, "--in-flight", self.in_flight,
@@ -32,7 +30,21 @@ class Scenario:
     workloads: tuple
     load_keys: int = 0  # keys put before the workloads, in random order
     leases: int = 0  # leases granted before the workloads
-    with_tls: bool = True  # whether it is repeated with TLS
+
+
+@dataclass(frozen=True)
+class Sustained(Workload):
+    """Runs on one member if it has a churned store or a cloud disk, and otherwise on three."""
+    method: str = "writes"  # of sustained.Trial
+    seconds: int = 0
+    compact_every_s: int = 0
+    is_churned: bool = True
+    has_cloud_disk: bool = True
+    uses_etcd_benchmark: bool = False
+
+
+def three_members(name, bench, **more):
+    return Sustained(name, bench, 100, 10, keys=20_000, is_churned=False, has_cloud_disk=False, **more)
 
 
 def kubernetes(name, *more):
@@ -61,9 +73,6 @@ SCENARIOS = (
     Scenario((Workload("put-1", "put", 1, 1), Workload("get-1", "get", 1, 1, keys=1000),
            Workload("echo-1", "echo", 1, 1)), load_keys=1000),
     Scenario((Workload("put-64-one", "put-one", 16, 4),)),
-    *(Scenario((Workload(f"written-{size}", "put-random", 16, 4, value_bytes=size, counts_bytes=True),),
-               with_tls=False)
-      for size in (256, 5000, 100_000)),
     Scenario((Workload("put-64", "put-random", 16, 4, keys=MILLION),)),
     Scenario((Workload("put-1000-one", "put-one", 100, 10),)),
     Scenario((Workload("put-1000", "put-random", 100, 10, keys=MILLION),)),
@@ -97,7 +106,29 @@ SITES = tuple(Workload(name, bench, 4, 50, keys=1000, more=("--rate", 200)) for 
     ("sites-txn", "txn"), ("sites-put", "put"), ("sites-get", "get"), (SITES_GET_AMONG_PUTS, "get"),
     ("sites-keep-alive", "keep-alive")))
 
-NAMES = (LIMIT, *(w.name for s in SCENARIOS for w in s.workloads), *(w.name for w in SITES), SITES_JOIN, *LONG)
+SUSTAINED = (
+    Sustained("sustained-small", "put-random", 16, 16, seconds=60, compact_every_s=5, has_cloud_disk=False),
+    Sustained("reboot", "", 1, 1, value_bytes=2000, method="reboot"),
+    Sustained("sustained-large", "put-random", 16, 16, keys=2 * MILLION, seconds=270, compact_every_s=30),
+    # Overwrites an eighth of the store. The last compaction would dominate a much shorter run.
+    Sustained("written", "put-random", 16, 256, keys=2 * MILLION, more=("--rate", 1000), method="written",
+              seconds=250, compact_every_s=30),
+    Sustained("sustained-kubernetes", "kubernetes", 223, 1, keys=50_000, seconds=90, compact_every_s=10,
+              more=("--watches", 91, "--limit", 20, "--concurrency", 64), is_churned=False),
+    Sustained("join", "", 1, 1, keys=2 * MILLION, method="join"),
+    Sustained("delete", "put-random", 16, 256, keys=500_000, more=("--rate", 200), method="delete"),
+    three_members("deployed-put", "put-random", seconds=36, compact_every_s=3),
+    three_members("deployed-get", "get", method="reads", seconds=10),
+    three_members("benchmark-put", "put", seconds=36, compact_every_s=3, uses_etcd_benchmark=True),
+    three_members("benchmark-get", "range", method="reads", seconds=10, uses_etcd_benchmark=True),
+)
+
+GROUPS = {
+    "short": (LIMIT, *(w.name for s in SCENARIOS for w in s.workloads), *(w.name for w in SITES), SITES_JOIN),
+    "long": LONG,
+    "sustained": tuple(w.name for w in SUSTAINED),
+}
+NAMES = tuple(name for group in GROUPS.values() for name in group)
 
 
 @dataclass(frozen=True)
@@ -123,6 +154,40 @@ def p99(workload, title="– p99 latency"):
 def cpu(workload, title="– server CPU per request"):
     return Row(title, workload, "cpu_us", "µs")
 
+
+def write_rate(title, workload):
+    return Row(title, workload, "writes_per_s", "/s")
+
+
+def over_time(title, workload):
+    return (write_rate(title, workload), p99(workload), Row("– longest pause", workload, "gap_ms", "ms"),
+            Row("– largest size of the store", workload, "size_mb", "MB"))
+
+
+SUSTAINED_TABLES = {
+    "Three members on a local disk, 1,000 requests in flight": (
+        write_rate("puts", "deployed-put"), p99("deployed-put"), cpu("deployed-put"),
+        write_rate("puts from etcd's `benchmark`", "benchmark-put"), p99("benchmark-put"),
+        rate("linearizable gets", "deployed-get"), p99("deployed-get"), cpu("deployed-get"),
+        rate("linearizable gets from etcd's `benchmark`", "benchmark-get"), p99("benchmark-get"),
+    ),
+    "One member on a local disk": over_time("puts on 30 MB of live data", "sustained-small"),
+    "One member on a cloud disk": (
+        *over_time("writes in Kubernetes' request mix", "sustained-kubernetes"),
+        *over_time("puts on 2 million keys", "sustained-large"),
+        Row("– anonymous memory", "sustained-large", "anonymous_mb", "MB"),
+        Row("– bytes written per byte", "sustained-large", "written_per_byte", ""),
+        Row("– disk operations per put", "sustained-large", "disk_operations", ""),
+        Row("bytes written per byte, at 1,000 puts/s on those keys", "written", "written_per_byte", ""),
+        Row("– disk operations per put", "written", "disk_operations", ""), p99("written"),
+        Row("from a reboot to a complete list of 100,000 keys", "reboot", "list_s", "s"),
+        Row("– to the first get", "reboot", "first_get_ms", "ms"),
+        Row("a new member receives 2 million keys", "join", "join_s", "s"),
+        Row("deleting 300,000 keys", "delete", "delete_s", "s"),
+        Row("– compacting them", "delete", "compact_s", "s"),
+        Row("– longest wait of other puts", "delete", "max_ms", "ms"),
+    ),
+}
 
 TABLES = {
     "Kubernetes": (
@@ -166,13 +231,10 @@ TABLES = {
     f"Adding a member over {SITES_MBIT} Mbit/s, {SITES_RTT_MS} ms away": (
         Row("1 GB of incompressible data, which fills the link for 20 s", SITES_JOIN, "join_s", "s"),
     ),
-    "Bytes written per member, for each byte of key and value": tuple(
-        Row(f"random values of {size:,} bytes", f"written-{size}", "written_per_byte", "")
-        for size in (256, 5000, 100_000)),
     "A million keys of 1 KiB": (
         rate("loading them in random order", LOAD),
         Row("anonymous memory of a member with 1.7 million revisions", MEMORY, "anonymous_mb", "MB"),
-        Row("restart with 1.8 million revisions, after SIGTERM", RESTART_TERM, "first_get_ms", "ms"),
+        Row("warm restart with 1.8 million revisions, after SIGTERM", RESTART_TERM, "first_get_ms", "ms"),
         Row("– after kill -9 under write load", RESTART_KILL, "first_get_ms", "ms"),
         p99(MAINTENANCE_NONE, "p99 latency of 1,000 puts/s"),
         p99(MAINTENANCE_SNAPSHOT, "– during a snapshot"),
@@ -183,21 +245,30 @@ TABLES = {
     "Failover": (Row("write outage after kill -9 of the leader", FAILOVER, "gap_ms", "ms"),),
 }
 
-ROWS = tuple(row for table in TABLES.values() for row in table)
+
+def rows_of(tables):
+    return tuple(row for table in tables.values() for row in table)
 
 
-def row_of(workload):
-    """Returns the workload's first row, whose title names it."""
-    return next(row for row in ROWS if row.workload == workload)
+ROWS = rows_of(SUSTAINED_TABLES | TABLES)
 
 
-# The README's table. Kubernetes always uses TLS.
+def row_of(workload, metric=None):
+    """Without a metric, returns the workload's first row, whose title names it."""
+    return next(row for row in ROWS if row.workload == workload and metric in (None, row.metric))
+
+
+# The README's table.
 HEADLINES = (
-    (rate("Kubernetes' request mix with TLS, 64 in flight", "kubernetes-64"), True),
-    (rate("the same with objects of 10 to 70 KB", "kubernetes-large"), True),
-    (rate("random writes, 64 in flight", "put-64"), False),
-    (rate("linearizable reads, 1,000 in flight", "get-1000"), False),
-    (row_of(FAILOVER), False), (row_of(RESTART_TERM), False), (row_of(MEMORY), False),
+    write_rate("puts on three members, local disk", "deployed-put"),
+    write_rate("– from etcd's `benchmark`", "benchmark-put"),
+    rate("linearizable gets on three members", "deployed-get"),
+    rate("– from etcd's `benchmark`", "benchmark-get"),
+    write_rate("puts on 30 MB of live data, local disk", "sustained-small"), row_of("sustained-small", "size_mb"),
+    row_of("sustained-kubernetes"),
+    row_of("sustained-large"), row_of("sustained-large", "gap_ms"), row_of("sustained-large", "anonymous_mb"),
+    row_of("written"), row_of("reboot"), row_of("join"), row_of("delete"), row_of("delete", "compact_s"),
+    row_of(FAILOVER),
 )
 
 
@@ -212,10 +283,10 @@ def chosen(names):
         return set(NAMES)
     picked = set()
     for word in words:
-        if word in ("short", "long"):
-            picked |= {n for n in NAMES if (n in LONG) == (word == "long")}
+        if word in GROUPS:
+            picked.update(GROUPS[word])
         elif word in NAMES:
             picked.add(word)
         else:
-            raise UnknownWorkload(f"unknown workload {word}; choose from: short long {' '.join(NAMES)}")
+            raise UnknownWorkload(f"unknown workload {word}; choose from: {' '.join((*GROUPS, *NAMES))}")
     return picked

@@ -5,7 +5,8 @@ import os
 import load
 import machine
 import rows
-from nodes import NODES, Cluster
+from deployed import Deployed
+from nodes import Cluster
 
 PROBE_ROUNDS = 2000
 
@@ -26,6 +27,9 @@ class Session:
     def cluster(self, system, spaces=None):
         return Cluster(system, os.path.join(self.options.dir, "data"), self.options.ctl, spaces)
 
+    def deployed(self, system):
+        return Deployed(system, os.path.join(self.options.dir, "data"), self.options.ctl)
+
     def is_chosen(self, name):
         return name in self.options.workloads
 
@@ -38,11 +42,9 @@ class Session:
 
     def record(self, system, workload, metrics, raw=None):
         self.results.add(system, self.pair, workload, metrics, raw)
-        summary = ", ".join(f"{name} {value:,.4g}" for name, value in metrics.items()
-                         if name in ("ops_per_s", "p50_ms", "p99_ms", "cpu_us", "anonymous_mb",
-                                     "first_get_ms", "gap_ms", "join_s", "total_p50_ms",
-                                     "events_per_s", "event_cpu_us", "written_per_byte") or
-                         name == "errors" and value)
+        shown = {row.metric for row in rows.ROWS if row.workload == workload} or {"ops_per_s", "total_p50_ms"}
+        summary = ", ".join(f"{name} {value:,.5g}" for name, value in metrics.items()
+                            if name in shown or name in ("errors", "is_growing") and value)
         self.log(f"pair {self.pair + 1}: {system}: {workload}: {summary}")
 
 
@@ -70,19 +72,6 @@ def grant_leases(session, cluster, count):
                                        "lease", ["--keys", count, "--in-flight", 64]))
 
 
-def written(session, cluster, workload):
-    """Continues a workload that has already preallocated the log files, for long enough to span many flushes."""
-    cluster.wait_applied()
-    before = machine.disk_written_bytes(cluster.directory)
-    if before is None:
-        return {}
-    raw = session.bench(cluster).run(cluster.target(session.options.target), (), workload.bench,
-                                     [*workload.arguments(), "--seconds", 2 * session.options.seconds, "--warm-up", 0])
-    cluster.wait_applied()
-    payload = NODES * raw["operations"] * (rows.KEY_BYTES + workload.value_bytes)
-    return {"written_per_byte": (machine.disk_written_bytes(cluster.directory) - before) / payload}
-
-
 def measure(session, cluster, workload):
     seconds = session.options.seconds
     with machine.Freezes() as freezes:
@@ -93,14 +82,12 @@ def measure(session, cluster, workload):
     metrics = load.metrics(raw)
     if freezes.percent is not None:
         metrics["frozen_percent"] = freezes.percent
-    if workload.counts_bytes:
-        metrics |= written(session, cluster, workload)
     session.record(cluster.system.name, workload.name, metrics, raw)
 
 
 def run_scenario(session, system, scenario):
     wanted = [w for w in scenario.workloads if session.is_chosen(w.name)]
-    if not wanted or (system.transport.is_tls and not scenario.with_tls):
+    if not wanted:
         return
     with session.cluster(system) as cluster:
         if scenario.load_keys:

@@ -2,6 +2,7 @@
 
 import pytest
 
+import etcd_benchmark
 import plot
 import render
 import rows
@@ -30,7 +31,7 @@ def table_cells(text):
 
 
 def test_rows_name_existing_workloads():
-    for row in (*rows.ROWS, *(row for row, _ in rows.HEADLINES)):
+    for row in (*rows.ROWS, *rows.HEADLINES):
         assert row.workload in rows.NAMES
 
 
@@ -82,7 +83,32 @@ def test_results_of_several_invocations_are_merged():
 
 def test_a_scaled_run_says_so():
     smaller = Results({**ABOUT, "settings": {**ABOUT["settings"], "scale": 0.1}})
-    assert "scaled by 0.1" in render.report(smaller)
+    smaller.add("etcd", 0, "load", {"ops_per_s": 1})
+    smaller.add("etcd", 0, "join", {"join_s": 1})
+    assert "scaled by 0.1" in render.report(smaller) and "scaled by 0.1" in render.sustained_report(smaller)
+
+
+def test_the_rate_of_a_growing_store_does_not_count_until_a_steady_run_replaces_it():
+    title = rows.row_of("sustained-large").title
+    first = results(("etcd", 0, "sustained-large", {"writes_per_s": 100, "is_growing": False}),
+                    ("holdfast", 0, "sustained-large", {"writes_per_s": 900, "is_growing": True}))
+    assert [title, "100/s", "900/s, growing", ""] in table_cells(render.sustained_report(first))
+    assert [title, "100/s", "900/s, growing"] in table_cells(render.headlines(first))
+    again = results(("holdfast", 0, "sustained-large", {"writes_per_s": 200, "is_growing": False}))
+    assert [title, "100/s", "200/s", "**2.0 ×**"] in table_cells(render.sustained_report(Results.merged([first, again])))
+
+
+def test_a_section_needs_each_row_on_both_systems():
+    some = results(("etcd", 0, "join", {"join_s": 1}), ("holdfast", 0, "join", {"join_s": 1}),
+                   ("holdfast", 0, "reboot", {"list_s": 1}))
+    assert render.missing(map(rows.row_of, ("join", "reboot", "delete")), some) == ["delete", "reboot"]
+
+
+def test_the_report_of_etcds_benchmark_is_parsed():
+    report = ("Summary:\n  Total:\t2.5 secs.\n  Requests/sec:\t1.5e+03\n  0.1 [7]\t|\n  50% in 0.25 secs.\n"
+              "  99% in 0.5 secs.\n  99.9% in 1 secs.\n\nError distribution:\n  [3]\ttoo many requests\n")
+    assert etcd_benchmark.parse(report) == {"seconds": 2.5, "ops_per_s": 1500, "errors": {"too many requests": 3},
+                                            "latency_us": {"p50": 250_000, "p99": 500_000}}
 
 
 def test_plots_show_medians_of_both_systems():

@@ -126,6 +126,23 @@ static void json_latencies(FILE *out, const struct bench_hist *h)
     fprintf(out, ",\"max\":%.3f,\"mean\":%.3f}", us(h->max_ns), bench_hist_mean(h) / ns_per_us);
 }
 
+/* The slowest request that ended in each second, or 0 if none did. */
+static void json_seconds(FILE *out, const struct bench_tally *t)
+{
+    enum { PER_S = 1000 / BENCH_INTERVAL_MS };
+    size_t last = (size_t)((double)(t->last_ns - t->begin_ns) / ns_per_s);
+    fprintf(out, ",\"max_us_by_second\":[");
+    for (size_t second = 0; second <= last && second < BENCH_INTERVALS / PER_S; second++) {
+        uint64_t max_ns = 0;
+        for (size_t i = second * PER_S; i < (second + 1) * PER_S; i++) {
+            if (t->intervals[i].max_ns > max_ns)
+                max_ns = t->intervals[i].max_ns;
+        }
+        fprintf(out, "%s%.3f", second > 0 ? "," : "", us(max_ns));
+    }
+    fputc(']', out);
+}
+
 static void json_errors(FILE *out, const struct bench_tally *t)
 {
     fprintf(out, "\"errors\":{");
@@ -155,6 +172,7 @@ void bench_report_json(FILE *out, const struct bench_options *options,
     json_errors(out, t);
     fprintf(out, ",\"empty_answers\":%llu,", (unsigned long long)t->empty_count);
     json_latencies(out, &t->latency);
+    json_seconds(out, t);
     fprintf(out, ",\"longest_gap_ms\":%.3f,\"gap_from_s\":%.6f,", (double)t->gap_ns / ns_per_ms,
             (double)(t->gap_from_ns - t->begin_ns) / ns_per_s);
     fprintf(out, "\"unfinished\":%llu,\"unfinished_oldest_ms\":%.3f,",

@@ -9,24 +9,30 @@ bench-local: all
 
 # Compares a release build's throughput, latency and CPU time with etcd.
 # The two servers alternate on the same cores. Besides the defaults below:
-#   WORKLOADS='put-64 get-1000', short or long    ONLY=holdfast    ETCD=another reference
+#   WORKLOADS='put-64 get-1000', short, long or sustained    ONLY=holdfast    ETCD=another reference
 #   CORES=0,1    TLS=yes or no, instead of both    WRITE=1 updates the documentation
-# SCALE= multiplies the data of the long workloads. DIR= should be on a real disk; it receives
-# results.json.
+# SCALE= multiplies the data of the long and sustained workloads, and STRETCH= the duration of the latter.
+# DIR= should be on a real disk; it also keeps the data sets.
 bench-compare: PAIRS   := 3
 bench-compare: SECONDS := 5
 bench-compare: SCALE   := 1
+bench-compare: STRETCH := 1
 bench-compare: TARGET  := leader
 bench-compare: DIR     := build/perf
-bench-compare: all
+bench-compare: RESULTS := build/perf/results.json
+bench-compare: have-bench-compare all
 	+@$(BUILD) static-$(HOST_ARCH)
-	+@$(BUILD) $(B)/jepsen/wire $(if $(ETCD)$(filter holdfast,$(ONLY)),,peers)
+	+@$(BUILD) $(B)/jepsen/wire $(B)/tests/clouddisk/clouddisk $(if $(ETCD)$(filter holdfast,$(ONLY)),,peers)
 	@tests/perf/compare --build $(B) --server build/$(HOST_ARCH)/holdfastd \
-		--pairs $(PAIRS) --seconds $(SECONDS) --scale $(SCALE) \
-		--target $(TARGET) --dir $(DIR) $(if $(ETCD),--etcd $(ETCD)) \
+		--pairs $(PAIRS) --seconds $(SECONDS) --scale $(SCALE) --stretch $(STRETCH) \
+		--target $(TARGET) --dir $(DIR) --results $(RESULTS) $(if $(ETCD),--etcd $(ETCD)) \
 		$(if $(WORKLOADS),--workloads '$(WORKLOADS)') $(if $(ONLY),--only $(ONLY)) \
 		$(if $(CORES),--cores $(CORES)) \
 		$(if $(WRITE),--write) $(if $(TLS),--tls $(TLS))
+
+$(B)/tests/clouddisk/clouddisk: private ALL_LDLIBS += -lfuse3
+$(B)/tests/clouddisk/clouddisk: $(call objects,tests/clouddisk) $(LIB)
+	$(LINK)
 
 # This program measures complete members in the simulator.
 $(B)/tests/perf/operations: private ALL_LDFLAGS += $(SIM_WRAP) $(NEXT_WRAP)

@@ -86,7 +86,7 @@ SUITES := common cli clients gateway metrics operation compatibility fuzz patron
 	apiserver recipes programs deployers age s3 tls h2spec
 .PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
-peers: ## build etcd 3.7 and etcdctl into build/peers
+peers: ## build etcd 3.7 and its tools into build/peers
 	@tests/interop/build build/peers
 
 compatibility: all ## regenerate the pages that list flags, methods, metrics and commands

@@ -166,7 +166,7 @@ sim-bin: $(B)/holdfast-sim
 crash-bin: $(B)/tests/crash/crash_images
 fuzz-bin: $(B)/tests/fuzz/fuzz
 e2e-bin: binaries library-bin $(NEXT) $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
-	$(B)/tests/e2e/slow_motion \
+	$(B)/tests/e2e/slow_motion $(B)/tests/clouddisk/clouddisk \
 	$(B)/holdfast-check $(B)/holdfast-demo $(addprefix $(B)/jepsen/,wire load clock.so gate.so)
 
 ##@ One layer, one suite or one test
