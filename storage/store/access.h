@@ -12,6 +12,7 @@
 struct store_handles {
     struct io *io;
     MDB_env *env;
+    const void *map; /* LMDB's map; NULL: unknown */
     MDB_dbi rev;
     MDB_dbi key;
     MDB_dbi count;

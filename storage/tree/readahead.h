@@ -17,6 +17,11 @@ enum {
     READAHEAD_PAGES_MAX = 256,
 };
 
+/* What preloading or prewarming keeps in flight. A journal write queues behind these requests: for
+ * 3 ms at 3,000 IOPS if they are single pages, and for at most 8 ms at 125 MiB/s. The kernel may
+ * truncate a larger request. */
+enum { READAHEAD_REQUESTS_MAX = 8, READAHEAD_REQUEST_BYTES = 128 << 10 };
+
 /* The state of one scan. Zero-initialize it. */
 struct readahead_state {
     uintptr_t page;          /* current position */

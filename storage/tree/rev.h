@@ -50,6 +50,9 @@ enum store_err rev_tree_find(MDB_cursor *cursor, struct kv_revision mod, struct 
 enum store_err rev_tree_load(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
                              struct arena *arena, struct kv_record *ret_record) MUST_USE;
 
+/* Loads the pages of 1 to PRELOAD_RANGES_MAX records from disk in parallel (preload.h). */
+void rev_tree_preload(MDB_txn *txn, const void *map, const struct kv_revision *mods, size_t count);
+
 /* Reads the first record at or after mod, like rev_tree_get. *ret_found is false at the end. The
  * record before it is verified too, except for the one at mod.sub - 1, which a scan has just read.
  */
