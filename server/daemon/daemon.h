@@ -46,6 +46,7 @@ struct daemon_sizes {
     uint64_t memtable_bytes_max;
     uint64_t unflushed_bytes_max;
     struct keyspace_slices slices;
+    uint64_t prewarm_bytes_max; /* 0 until the memory limit is known */
     uint64_t map_bytes;
     uint64_t log_retain_factor; /* times --snapshot-count: entries kept for absent members */
     uint64_t log_retain_bytes_max;

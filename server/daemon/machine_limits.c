@@ -113,6 +113,8 @@ void machine_limits_fit_memory(struct daemon_sizes *sizes, const struct options 
         grown(flags->max_request_memory_bytes, sizes->requests_bytes_max, bytes, BASE_MIB);
     sizes->responses_bytes_max =
         grown(flags->max_response_memory_bytes, sizes->responses_bytes_max, bytes, BASE_MIB);
+    /* The end of a larger store would evict its beginning, since the process needs memory too. */
+    sizes->prewarm_bytes_max = bytes / 4 * 3;
     sizes->requests_max = (uint32_t)flags->max_pending_requests;
 }
 

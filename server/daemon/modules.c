@@ -37,6 +37,7 @@
 #include "server/node/replica/flush.h"
 #include "server/node/replica/integrity.h"
 #include "server/node/replica/persist.h"
+#include "server/node/replica/prewarm.h"
 #include "server/node/replica/propose.h"
 #include "server/node/replica/read_ahead.h"
 #include "server/node/replica/repair.h"
@@ -55,6 +56,7 @@ const struct node_module *const daemon_modules[] = {
     &node_apply_module,
     &node_integrity_module,
     &node_read_ahead_module,
+    &node_prewarm_module,
     &node_compress_module,
     &node_persist_module,
     &node_flush_module,

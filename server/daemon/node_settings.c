@@ -52,6 +52,7 @@ struct node_options node_settings_of(const struct daemon_options *d)
         .log_keep_entries = o->snapshot_catchup_entries,
         .journal_segment_bytes = journal_segment_bytes(d),
         .journal_segment_count_max = sizes->journal_segment_count_max,
+        .prewarm_bytes_max = sizes->prewarm_bytes_max,
         .map_bytes = sizes->map_bytes,
         .log_retain_entries_max = sizes->log_retain_factor * o->snapshot_count,
         .log_retain_bytes_max = sizes->log_retain_bytes_max,

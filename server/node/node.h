@@ -64,6 +64,7 @@ struct node_options {
     bool has_backup_keys;
     uint64_t replace_after_ms;      /* a spare replaces a voter silent for this long; 0: never */
     uint64_t scrub_interval_ms;     /* between the starts of two passes over the store; 0: never */
+    uint64_t prewarm_bytes_max;     /* the largest store to read after a start; 0: none */
     uint32_t learners_max;          /* limit on the number of learners */
     const char *const *client_urls; /* advertised to other members and clients */
     size_t client_url_count;
@@ -396,6 +397,8 @@ struct node_counters {
     uint64_t compression_saved_bytes; /* in the writes that this member received */
     uint64_t compression_skipped;     /* writes, because its queue was full */
     uint64_t entries_read_ahead;      /* whose pages a job read before they were applied */
+    uint64_t prewarm_bytes;           /* of the store, read after the start */
+    uint64_t prewarm_skipped;         /* 1 if the store was too large for that */
     uint64_t heartbeats_late;         /* by a full interval or more, as the leader */
     uint64_t raft_refused;            /* rejected events: no capacity, or invalid messages */
     uint64_t configs_applied;         /* membership changes; a joint one counts twice */

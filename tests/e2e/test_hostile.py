@@ -200,18 +200,20 @@ def test_short_reads_are_spread_over_turns(node, scenario, serializable):
 
 def test_unread_responses_to_cold_reads_are_bounded():
     """The responses total 200 MB."""
+    value = os.urandom(MB // 4)
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
         with Rpc(node) as rpc:
             for i in range(8):
-                rpc.put(b"k/%d" % i, bytes(MB // 4))
+                rpc.put(b"k/%d" % i, value)
         flush(node)
         node.stop()
+        node.start().wait_ready().wait_for("prewarmed the store")
         with open(os.path.join(node.member_dir, "snap", "db"), "rb") as store:
             os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        with AttackScenario(node.start().wait_ready()) as scenario, Rpc(node) as rpc:
+        with AttackScenario(node) as scenario, Rpc(node) as rpc:
             for i in range(8):
-                assert rpc.get(b"k/%d" % i).kvs[0].value == bytes(MB // 4)
+                assert rpc.get(b"k/%d" % i).kvs[0].value == value
             if metric(node, "holdfast_cold_reads_total") == 0:
                 pytest.skip("this file system keeps its files in memory")
             scenario.attacker().rpc(100, "KV/Range", pb.RangeRequest(**EVERYTHING))
