@@ -7,7 +7,7 @@
 
 enum {
     STORE_DIRTY_BYTES = 64 << 20, /* no other work is waiting for the disk */
-    MEMTABLE_BYTES = 32 << 20,
+    BATCH_BYTES = 32 << 20,
 };
 #define MAP_BYTES ((uint64_t)4 << 40)
 
@@ -20,10 +20,13 @@ static bool chunks_add(const struct build_options *o, struct snapshot_sink *sink
                        struct error *error)
 {
     bool last = false;
-    while (!last) {
+    bool is_merging = false;
+    while (!last || is_merging) {
         struct wait wait = { .loop = o->loop };
         struct snapshot_add add = { .done = on_added, .owner = &wait };
-        if (!o->next(o->owner, &add.chunk, &last))
+        if (o->has_space != NULL && !o->has_space(o->owner))
+            return false;
+        if (!last && !o->next(o->owner, &add.chunk, &last))
             return false;
         snapshot_sink_add(sink, &add);
         if (!wait_for(&wait))
@@ -31,6 +34,10 @@ static bool chunks_add(const struct build_options *o, struct snapshot_sink *sink
         if (add.err != SNAPSHOT_OK)
             return error_set(error, "cannot write %.200s: %s", o->data_dir,
                              snapshot_strerror(add.err));
+        is_merging = add.is_merging;
+        if (last != (is_merging || add.complete))
+            return error_set(error, "cannot write %.200s: %s", o->data_dir,
+                             snapshot_strerror(SNAPSHOT_E_SEQ));
     }
     return true;
 }
@@ -44,7 +51,7 @@ bool build_store(const struct build_options *o, struct error *error)
         .cluster_id = o->cluster_id,
         .map_bytes = MAP_BYTES,
         .dirty_bytes_max = STORE_DIRTY_BYTES,
-        .batch_bytes = MEMTABLE_BYTES,
+        .batch_bytes = BATCH_BYTES,
         .keys = o->keys,
     };
     struct snapshot_sink *sink;

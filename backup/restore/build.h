@@ -22,6 +22,8 @@ struct build_options {
     /* Yields the next chunk, which is valid until the next call. On failure it sets the error and
      * returns false. */
     bool (*next)(void *owner, struct slice *ret_chunk, bool *ret_last);
+    /* Optional. Called before each step that writes, and fails in the same way. */
+    bool (*has_space)(void *owner);
     void *owner;
 };
 

@@ -95,11 +95,16 @@ static bool file_next(struct replay *r)
                            &r->chunks_bytes, r->error) == FETCH_OK;
 }
 
+static bool has_space(void *owner)
+{
+    return space_check(owner, CHUNK_BYTES);
+}
+
 /* build_store checks the chunks. */
 static bool on_next_chunk(void *owner, struct slice *ret_chunk, bool *ret_last)
 {
     struct replay *r = owner;
-    if (!space_check(r, CHUNK_BYTES) || (r->chunks_at == r->chunks_bytes && !file_next(r)))
+    if (r->chunks_at == r->chunks_bytes && !file_next(r))
         return false;
     size_t left = r->chunks_bytes - r->chunks_at;
     size_t size = snapshot_chunk_size(slice_of(r->chunks + r->chunks_at, left));
@@ -123,6 +128,7 @@ static bool base_build(struct replay *r)
                                          .cluster_id = r->options.base->timeline.cluster_id,
                                          .keys = r->options.keys,
                                          .next = on_next_chunk,
+                                         .has_space = has_space,
                                          .owner = r };
     bool ok = build_store(&build, r->error);
     free(r->chunks);

@@ -38,6 +38,7 @@ bool node_debug_state(const struct node *node, struct node_debug_state *ret_stat
         .hash_count = NODE_HASHES,
         .snapshot_stage = snapshot_stage(node),
         .snapshot_chunks = node_snapshot_receive_chunks(node),
+        .snapshot_is_merging = node_snapshot_receive_is_merging(node),
         .is_flushing = work_is_active(&node->work, WORK_FLUSH),
         .is_writing = work_is_active(&node->work, WORK_JOURNAL),
         .may_vote = node->may_vote,

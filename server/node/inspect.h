@@ -41,6 +41,7 @@ struct node_debug_state {
     uint32_t hash_count;
     enum node_snapshot_stage snapshot_stage;
     uint64_t snapshot_chunks; /* received so far */
+    bool snapshot_is_merging;
     bool is_flushing;
     bool is_writing; /* a journal write is in progress */
     bool may_vote;

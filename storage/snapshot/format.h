@@ -41,6 +41,8 @@
  * A table row has format 2 and the same layout, with all numbers 0 but the sizes and checksum.
  * The receiver treats it as changed at the snapshot's log index.
  *
+ * A record with a compressed value has format 3, and kv_record.compressed in place of the value.
+ *
  * Future formats must keep the offsets of the checksum, magic and format, and the range that the
  * checksum covers, so that a newer stream can be distinguished from a damaged one. Within a format,
  * new fields go into the meta message, where receivers skip unknown ones.
@@ -60,7 +62,7 @@ enum {
     SNAPSHOT_HEADER_BYTES = 80,
     SNAPSHOT_ROW_HEADER_BYTES = 56,
     SNAPSHOT_META_BYTES_MAX = 256 << 10, /* above STORE_MEMBERSHIP_BYTES_MAX */
-    SNAPSHOT_ROW_BYTES_MIN = 512,        /* row bytes of any chunk but the last */
+    SNAPSHOT_ROW_BYTES_MIN = 512,        /* the range of a chunk's capacity for rows */
     SNAPSHOT_ROW_BYTES_MAX = 1 << 20,
     SNAPSHOT_CHUNK_BYTES_MAX =
         SNAPSHOT_HEADER_BYTES + SNAPSHOT_META_BYTES_MAX + SNAPSHOT_ROW_BYTES_MAX,
@@ -139,12 +141,18 @@ bool snapshot_meta_encode(const struct snapshot_meta *meta, struct arena *arena,
 enum snapshot_err snapshot_meta_decode(struct slice bytes, struct arena *arena,
                                        struct snapshot_meta *ret_meta) MUST_USE;
 
+/* Returns what follows the key in the record's row. */
+static inline struct slice snapshot_row_value(const struct kv_record *record)
+{
+    return record->compressed.size > 0 ? record->compressed : record->value;
+}
+
 /* Writes only the SNAPSHOT_ROW_HEADER_BYTES of the header. A system table row has mod.main 0. */
 void snapshot_row_encode(uint8_t *to, const struct kv_record *record);
 
-/* Decodes the SNAPSHOT_ROW_HEADER_BYTES at `in`, setting only the sizes of key and value. Returns
- * SNAPSHOT_E_BAD for sizes over REV_TREE_RECORD_BYTES_MAX, an unknown format or flag, or impossible
- * revisions. */
+/* Decodes the SNAPSHOT_ROW_HEADER_BYTES at `in`, setting only the sizes of the key and
+ * snapshot_row_value. Returns SNAPSHOT_E_BAD for sizes over REV_TREE_RECORD_BYTES_MAX, an unknown
+ * format or flag, or impossible revisions. */
 enum snapshot_err snapshot_row_decode(const uint8_t *in, struct kv_record *ret_record) MUST_USE;
 
 #endif

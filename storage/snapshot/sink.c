@@ -3,11 +3,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/buffer.h"
+#include "base/bytes.h"
+#include "base/checksum.h"
 #include "storage/snapshot/compress.h"
+#include "storage/snapshot/key_sort.h"
 #include "storage/snapshot/switch.h"
 #include "storage/store/write.h"
+#include "storage/tree/compress.h"
+#include "storage/tree/rev.h"
 #include "storage/tree/table.h"
 
 enum {
@@ -17,15 +23,14 @@ enum {
 /* Not the low-priority background pool: the member cannot catch up until this is done. */
 static const enum io_pool sink_pool = IO_POOL_DISK;
 
-/* Records waiting to be written to the rev tree, already in its order. */
+/* Records waiting to be written, in the order of their tree: first rev, and during the merge key.
+ */
 struct pending {
     struct arena arena;
-    struct list records;
-};
-
-struct pending_record {
-    struct list link;
-    struct kv_record record;
+    struct kv_record *records;
+    size_t count;
+    size_t capacity;
+    uint64_t bytes;
 };
 
 struct snapshot_sink {
@@ -46,10 +51,14 @@ struct snapshot_sink {
     struct store *store; /* the new store; NULL: not yet created, or complete and closed */
     struct arena meta_arena;
     struct snapshot_meta meta;
-    struct memtable *memtable; /* records without their values, and system table rows */
+    struct memtable *table_rows; /* waiting to be written; NULL: none */
     struct pending pending;
-    struct buffer partial;                            /* a partially received row */
-    struct kv_revision last;                          /* revision of the last record so far */
+    struct key_sort *sort; /* exists as long as the store */
+    bool has_all_chunks;
+    struct buffer merged_key; /* of the last record in the key tree; empty: none */
+    int64_t merged_revision;  /* of the last record that the sort returned */
+    struct buffer partial;    /* a partially received row */
+    struct kv_revision last;  /* revision of the last record so far */
     uint8_t last_table_key[TABLE_TREE_KEY_BYTES_MAX]; /* of the last system table row */
     size_t last_table_key_bytes;
     uint64_t next_seq;
@@ -61,83 +70,49 @@ struct snapshot_sink {
 
 /* ---- writing rows to LMDB ---- */
 
+static uint64_t record_bytes(const struct kv_record *record)
+{
+    return sizeof *record + record->key.size + snapshot_row_value(record).size;
+}
+
 static bool pending_add(struct pending *p, const struct kv_record *record)
 {
-    struct pending_record *copy = arena_alloc(&p->arena, sizeof *copy);
-    if (copy == NULL)
+    if (!ARRAY_RESERVE(p->records, p->capacity, p->count + 1))
         return false;
-    copy->record = *record;
-    list_init(&copy->link);
-    list_push_back(&p->records, &copy->link);
-    return arena_copy(&p->arena, record->key, &copy->record.key) &&
-           arena_copy(&p->arena, record->value, &copy->record.value);
+    struct kv_record *copy = &p->records[p->count++];
+    struct slice *value = record->compressed.size > 0 ? &copy->compressed : &copy->value;
+    *copy = *record;
+    p->bytes += record_bytes(record);
+    return arena_copy(&p->arena, record->key, &copy->key) && arena_copy(&p->arena, *value, value);
 }
 
-/* Prefetches several searches together, since keys in random order miss the cache at every step. */
-static void pending_prefetch(const struct pending *p, const struct memtable *memtable)
+static void pending_clear(struct pending *p)
 {
-    struct slice keys[MEMTABLE_PREFETCH_MAX];
-    size_t count = 0;
-    for (struct list *at = p->records.next; at != &p->records && count < MEMTABLE_PREFETCH_MAX;
-         at = at->next)
-        keys[count++] = LIST_ENTRY(at, struct pending_record, link)->record.key;
-    memtable_prefetch(memtable, keys, count);
-}
-
-/* Writes the records to the rev tree, and inserts them into the memtable without their values. */
-static enum store_err pending_write(struct pending *p, struct store_writer *w,
-                                    struct memtable *memtable)
-{
-    for (size_t i = 0; !list_is_empty(&p->records); i++) {
-        if (i % MEMTABLE_PREFETCH_MAX == 0)
-            pending_prefetch(p, memtable);
-        struct list *first = list_pop_front(&p->records);
-        struct kv_record *record = &LIST_ENTRY(first, struct pending_record, link)->record;
-        enum store_err err = store_rev_write(w, record);
-        if (err != STORE_OK)
-            return err;
-        record->value.data = NULL;
-        if (!memtable_insert(memtable, record))
-            return STORE_E_NOMEM;
-    }
     arena_reset(&p->arena);
-    return STORE_OK;
+    p->count = 0;
+    p->bytes = 0;
 }
 
-static enum store_err memtable_write(struct snapshot_sink *sink, struct store_writer *w)
+static bool batch_is_full(const struct snapshot_sink *sink, uint64_t bytes)
 {
-    enum store_err err = store_counts_load(w, sink->memtable);
-    if (err == STORE_OK)
-        err = store_keys_write(w, sink->memtable, INT64_MAX, NULL);
-    if (err == STORE_OK)
-        err = store_tables_write(w, sink->memtable, INT64_MAX);
-    memtable_unref(sink->memtable);
-    sink->memtable = NULL;
-    return err;
+    return bytes > sink->options.batch_bytes / 2;
 }
 
-static bool memtable_is_full(const struct snapshot_sink *sink)
-{
-    return memtable_bytes(sink->memtable) >= sink->options.batch_bytes;
-}
-
-/* Batches stay invisible to readers until the last one. */
-static enum store_err batch_write(struct snapshot_sink *sink, bool is_last)
+/* Writes the table rows and records that have arrived, without publishing them. */
+static enum store_err batch_write(struct snapshot_sink *sink)
 {
     struct store_writer w;
     enum store_err err = store_writer_begin(&w, sink->store);
-    w.publish.tombstone_bytes = sink->tombstone_bytes;
-    if (err == STORE_OK)
-        err = pending_write(&sink->pending, &w, sink->memtable);
-    if (err == STORE_OK && (is_last || memtable_is_full(sink)))
-        err = memtable_write(sink, &w);
-    sink->tombstone_bytes = w.publish.tombstone_bytes;
-    if (err == STORE_OK && is_last)
-        w.publish = sink->meta.state;
-    w.publish.tombstone_bytes = sink->tombstone_bytes;
+    if (err == STORE_OK && sink->table_rows != NULL)
+        err = store_tables_write(&w, sink->table_rows, INT64_MAX);
+    for (size_t i = 0; i < sink->pending.count && err == STORE_OK; i++)
+        err = store_rev_write(&w, &sink->pending.records[i]);
     if (err == STORE_OK)
         err = store_writer_commit(&w);
     store_writer_abort(&w);
+    memtable_unref(sink->table_rows);
+    sink->table_rows = NULL;
+    pending_clear(&sink->pending);
     return err;
 }
 
@@ -155,36 +130,60 @@ static enum snapshot_err table_row_add(struct snapshot_sink *sink, struct kv_rec
     memcpy(sink->last_table_key, row.key.data, row.key.size);
     sink->last_table_key_bytes = row.key.size;
     row.mod.main = (int64_t)sink->meta.state.applied.index;
-    return memtable_insert_row(sink->memtable, &row) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
+    if (sink->table_rows == NULL)
+        sink->table_rows = memtable_new(hash_seed_random(sink->options.io));
+    return sink->table_rows != NULL && memtable_insert_row(sink->table_rows, &row)
+               ? SNAPSHOT_OK
+               : SNAPSHOT_E_NOMEM;
 }
 
-static enum snapshot_err record_add(struct snapshot_sink *sink, const struct kv_record *record)
+/* The record's checksum covers the size and checksum that precede the frame, but not the frame. */
+static enum snapshot_err frame_verify(const struct kv_record *record)
 {
+    struct slice frame = compressed_frame(record->compressed);
+    if (record->value_bytes <= frame.size ||
+        record->value_bytes > REV_TREE_RECORD_BYTES_MAX - record->key.size)
+        return SNAPSHOT_E_BAD;
+    struct slice value;
+    struct arena arena;
+    arena_init(&arena, REV_TREE_RECORD_BYTES_MAX);
+    enum store_err err = compress_restore(frame, record->value_bytes, &arena, &value);
+    bool is_valid = err == STORE_OK && checksum(value, 0) == get_le64(record->compressed.data +
+                                                                      COMPRESSED_AT_CHECKSUM);
+    arena_done(&arena);
+    return is_valid ? SNAPSHOT_OK : err == STORE_E_NOMEM ? SNAPSHOT_E_NOMEM : SNAPSHOT_E_BAD;
+}
+
+static enum snapshot_err record_add(struct snapshot_sink *sink, struct kv_record *record)
+{
+    const uint64_t sent_checksum = record->checksum;
+    kv_record_finalize(record);
     const struct kv_revision *last = &sink->last;
     bool ascends = record->mod.main > last->main ||
                    (record->mod.main == last->main && record->mod.sub > last->sub);
     if (!ascends || record->mod.main > sink->meta.state.revision ||
-        (record->tombstone && record->value.size > 0) ||
-        kv_record_checksum(record) != record->checksum)
+        (record->tombstone && record->value_bytes > 0) || record->checksum != sent_checksum)
         return SNAPSHOT_E_BAD;
+    enum snapshot_err err = record->compressed.size > 0 ? frame_verify(record) : SNAPSHOT_OK;
+    if (err != SNAPSHOT_OK)
+        return err;
     sink->last = record->mod;
-    return pending_add(&sink->pending, record) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
+    if (!pending_add(&sink->pending, record))
+        return SNAPSHOT_E_NOMEM;
+    return snapshot_err_of_store(key_sort_add(sink->sort, record));
 }
 
-static enum snapshot_err row_add(struct snapshot_sink *sink, const struct kv_record *record)
+static enum snapshot_err row_add(struct snapshot_sink *sink, struct kv_record *record)
 {
-    if (sink->memtable == NULL)
-        sink->memtable = memtable_new(hash_seed_random(sink->options.io));
-    if (sink->memtable == NULL)
-        return SNAPSHOT_E_NOMEM;
     enum snapshot_err err =
         record->mod.main == 0 ? table_row_add(sink, *record) : record_add(sink, record);
     if (err != SNAPSHOT_OK)
         return err;
     sink->rows_total++;
-    if (!memtable_is_full(sink) && sink->pending.arena.total_bytes < sink->options.batch_bytes / 2)
+    uint64_t table_bytes = sink->table_rows != NULL ? memtable_filled_bytes(sink->table_rows) : 0;
+    if (!batch_is_full(sink, table_bytes + sink->pending.bytes))
         return SNAPSHOT_OK;
-    return snapshot_err_of_store(batch_write(sink, false));
+    return snapshot_err_of_store(batch_write(sink));
 }
 
 /* ---- parsing rows ---- */
@@ -199,7 +198,8 @@ static enum snapshot_err row_measure(struct slice bytes, struct kv_record *ret_r
         return SNAPSHOT_OK;
     enum snapshot_err err = snapshot_row_decode(bytes.data, ret_record);
     if (err == SNAPSHOT_OK)
-        *ret_size = SNAPSHOT_ROW_HEADER_BYTES + ret_record->key.size + ret_record->value.size;
+        *ret_size =
+            SNAPSHOT_ROW_HEADER_BYTES + ret_record->key.size + snapshot_row_value(ret_record).size;
     return err;
 }
 
@@ -207,7 +207,8 @@ static enum snapshot_err row_parse(struct snapshot_sink *sink, const uint8_t *by
                                    struct kv_record *record)
 {
     record->key.data = bytes + SNAPSHOT_ROW_HEADER_BYTES;
-    record->value.data = record->key.data + record->key.size;
+    struct slice *value = record->compressed.size > 0 ? &record->compressed : &record->value;
+    value->data = record->key.data + record->key.size;
     return row_add(sink, record);
 }
 
@@ -276,8 +277,91 @@ static enum snapshot_err environment_create(struct snapshot_sink *sink)
     struct error error;
     if (err == STORE_OK)
         err = store_open(&sink->store, &options, &blank, &error);
-    return snapshot_err_of_store(err);
+    if (err != STORE_OK)
+        return snapshot_err_of_store(err);
+    const struct key_sort_options sort = {
+        .dir = sink->path,
+        .cipher = sink->store->cipher,
+        .memory_bytes = sink->options.batch_bytes,
+    };
+    sink->sort = key_sort_new(&sort);
+    return sink->sort != NULL ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
+
+static void environment_close(struct snapshot_sink *sink)
+{
+    key_sort_free(sink->sort);
+    store_close(sink->store);
+    sink->sort = NULL;
+    sink->store = NULL;
+}
+
+/* ---- merging the keys ---- */
+
+static struct slice merged_key(const struct snapshot_sink *sink)
+{
+    const struct pending *p = &sink->pending;
+    return p->count > 0 ? p->records[p->count - 1].key : buffer_slice(&sink->merged_key);
+}
+
+/* Advances the sort by one batch, which yields no records during a preliminary pass. */
+static enum snapshot_err keys_collect(struct snapshot_sink *sink, bool *ret_is_last)
+{
+    struct kv_record record;
+    for (uint64_t bytes = 0; !batch_is_full(sink, bytes); bytes += record_bytes(&record)) {
+        enum key_sort_step step;
+        enum store_err err = key_sort_step(sink->sort, &step, &record);
+        *ret_is_last = step == KEY_SORT_END;
+        if (err != STORE_OK || *ret_is_last)
+            return snapshot_err_of_store(err);
+        if (step == KEY_SORT_MOVED)
+            continue;
+        if (record.mod.main == sink->merged_revision && slice_equal(record.key, merged_key(sink)))
+            return SNAPSHOT_E_BAD; /* a revision changes a key only once */
+        sink->merged_revision = record.mod.main;
+        if (!pending_add(&sink->pending, &record))
+            return SNAPSHOT_E_NOMEM;
+    }
+    return SNAPSHOT_OK;
+}
+
+/* The last batch publishes everything, in one synced transaction. */
+static enum store_err keys_write(struct snapshot_sink *sink, bool is_last)
+{
+    const struct pending *p = &sink->pending;
+    struct store_writer w;
+    enum store_err err = store_writer_begin(&w, sink->store);
+    w.publish.tombstone_bytes = sink->tombstone_bytes;
+    if (err == STORE_OK)
+        err = store_keys_load(&w, p->records, p->count);
+    if (err == STORE_OK)
+        err = store_counts_load(&w, buffer_slice(&sink->merged_key), p->records, p->count);
+    sink->tombstone_bytes = w.publish.tombstone_bytes;
+    if (err == STORE_OK && is_last)
+        w.publish = sink->meta.state;
+    w.publish.tombstone_bytes = sink->tombstone_bytes;
+    if (err == STORE_OK)
+        err = store_writer_commit(&w);
+    store_writer_abort(&w);
+    return err;
+}
+
+static enum snapshot_err merge_step(struct snapshot_sink *sink, bool *ret_complete)
+{
+    enum snapshot_err err = keys_collect(sink, ret_complete);
+    if (err != SNAPSHOT_OK || (sink->pending.count == 0 && !*ret_complete))
+        return err;
+    err = snapshot_err_of_store(keys_write(sink, *ret_complete));
+    buffer_truncate(&sink->merged_key, 0);
+    if (*ret_complete)
+        environment_close(sink);
+    else if (err == SNAPSHOT_OK && !buffer_add(&sink->merged_key, merged_key(sink)))
+        err = SNAPSHOT_E_NOMEM;
+    pending_clear(&sink->pending);
+    return err;
+}
+
+/* ---- chunks ---- */
 
 static enum snapshot_err first_chunk_add(struct snapshot_sink *sink, struct slice meta)
 {
@@ -287,22 +371,17 @@ static enum snapshot_err first_chunk_add(struct snapshot_sink *sink, struct slic
     return err == SNAPSHOT_OK ? environment_create(sink) : err;
 }
 
-/* Publishes everything in one synced transaction, and closes the environment. */
-static enum snapshot_err stream_finish(struct snapshot_sink *sink)
+static enum snapshot_err stream_finish(struct snapshot_sink *sink, bool *ret_complete)
 {
     if (sink->partial.size > 0)
         return SNAPSHOT_E_BAD; /* the snapshot ends within a row */
-    if (sink->memtable == NULL)
-        sink->memtable = memtable_new(hash_seed_random(sink->options.io));
-    if (sink->memtable == NULL)
-        return SNAPSHOT_E_NOMEM;
-    enum store_err err = batch_write(sink, true);
-    store_close(sink->store);
-    sink->store = NULL;
-    return snapshot_err_of_store(err);
+    sink->has_all_chunks = true;
+    enum store_err err = batch_write(sink);
+    return err == STORE_OK ? merge_step(sink, ret_complete) : snapshot_err_of_store(err);
 }
 
-static enum snapshot_err chunk_add(struct snapshot_sink *sink, struct slice chunk, bool *ret_last)
+static enum snapshot_err chunk_add(struct snapshot_sink *sink, struct slice chunk,
+                                   bool *ret_complete)
 {
     struct snapshot_chunk_header header;
     struct slice meta;
@@ -323,9 +402,8 @@ static enum snapshot_err chunk_add(struct snapshot_sink *sink, struct slice chun
         err = rows_add(sink, rows);
     if (err == SNAPSHOT_OK && sink->rows_total != header.rows_total)
         err = SNAPSHOT_E_BAD;
-    *ret_last = (header.flags & SNAPSHOT_LAST) != 0;
-    if (err == SNAPSHOT_OK && *ret_last)
-        err = stream_finish(sink);
+    if (err == SNAPSHOT_OK && (header.flags & SNAPSHOT_LAST) != 0)
+        err = stream_finish(sink, ret_complete);
     if (err != SNAPSHOT_OK)
         return err;
     sink->next_seq++;
@@ -349,6 +427,13 @@ static void add_run(struct io_job *job)
     free(plain);
 }
 
+static void merge_run(struct io_job *job)
+{
+    struct snapshot_add *add = LIST_ENTRY(job, struct snapshot_add, job);
+    if (add->err == SNAPSHOT_OK)
+        add->err = merge_step(add->sink, &add->complete);
+}
+
 /* ---- event loop side ---- */
 
 enum snapshot_err snapshot_sink_open(struct snapshot_sink **ret_sink,
@@ -360,8 +445,8 @@ enum snapshot_err snapshot_sink_open(struct snapshot_sink **ret_sink,
     sink->options = *options;
     sink->chain = snapshot_chain_start(options->id);
     arena_init(&sink->meta_arena, META_ARENA_BYTES_MAX);
-    arena_init(&sink->pending.arena, SIZE_MAX); /* bounded by row_add */
-    list_init(&sink->pending.records);
+    arena_init(&sink->pending.arena, SIZE_MAX); /* bounded by batch_is_full */
+    sink->merged_key = buffer_growable(REV_TREE_RECORD_BYTES_MAX);
     sink->partial = buffer_growable(BUFFER_UNCAPPED); /* bounded by row_measure */
     sink->data_dir = strdup(options->data_dir);
     int size = snprintf(sink->path, sizeof sink->path, "%s/" STORE_DIR_NEW, options->data_dir);
@@ -381,6 +466,7 @@ static void add_done(struct io_job *job)
     sink->adding = NULL;
     add->next_seq = sink->next_seq;
     add->complete = add->complete && add->err == SNAPSHOT_OK;
+    add->is_merging = sink->has_all_chunks && !add->complete && add->err == SNAPSHOT_OK;
     if (add->err != SNAPSHOT_OK && add->err != SNAPSHOT_E_SEQ)
         sink->failed = add->err;
     if (add->err == SNAPSHOT_OK) {
@@ -404,7 +490,8 @@ void snapshot_sink_add(struct snapshot_sink *sink, struct snapshot_add *add)
     add->sink = sink;
     add->err = sink->failed;
     add->complete = false;
-    io_job_start(sink->options.io, &add->job, sink_pool, add_run, add_done);
+    io_job_start(sink->options.io, &add->job, sink_pool, sink->has_all_chunks ? merge_run : add_run,
+                 add_done);
 }
 
 const struct snapshot_meta *snapshot_sink_meta(const struct snapshot_sink *sink)
@@ -422,8 +509,9 @@ struct snapshot_progress snapshot_sink_progress(const struct snapshot_sink *sink
 static void end_run(struct io_job *job)
 {
     struct snapshot_sink *sink = LIST_ENTRY(job, struct snapshot_sink, end_job);
-    store_close(sink->store);
-    memtable_unref(sink->memtable);
+    environment_close(sink);
+    memtable_unref(sink->table_rows);
+    free(sink->pending.records);
     arena_done(&sink->pending.arena);
     if (!sink->is_complete || !sink->keep)
         IGNORE(store_dir_remove(sink->data_dir, STORE_DIR_NEW),
@@ -437,6 +525,7 @@ static void end_done(struct io_job *job)
     void *owner = sink->end_owner;
     arena_done(&sink->meta_arena);
     buffer_done(&sink->partial);
+    buffer_done(&sink->merged_key);
     free(sink->data_dir);
     free(sink);
     fn(owner);

@@ -1,16 +1,16 @@
 /* sink.h: builds a new store from the chunks of a snapshot.
  *
- * The new LMDB environment is created in `store.new`, leaving the current store untouched. Keys are
- * collected in a memtable and written in sorted batches. Each batch may dirty every page of the key
- * tree, so values, which need no sorting, are kept out of the memtable. Nothing is published until
- * the last chunk, which publishes everything at the snapshot's position in one synced transaction
- * and closes the environment. `store.new` is then complete, and switch.h installs it. An incomplete
- * one is removed at the next startup.
+ * The new LMDB environment is created in `store.new`, leaving the current store untouched. Records
+ * are appended to the rev tree as they arrive, and their keys are sorted (key_sort.h). After the
+ * last chunk, the merge appends those to the key tree, one batch per job. The last batch publishes
+ * everything at the snapshot's position in one synced transaction, and closes the environment.
+ * `store.new` is then complete, and switch.h installs it. An incomplete one is removed at the next
+ * startup.
  *
  * Each chunk is verified by its checksum, and its position in the stream by sequence number, totals
  * and chain. Each row is verified by its own checksum. No input can trigger an assertion, or make
  * the sink allocate more memory than was actually sent, or than SNAPSHOT_CHUNK_BYTES_MAX for a
- * compressed chunk.
+ * compressed chunk, or than REV_TREE_RECORD_BYTES_MAX to verify a compressed value.
  *
  * Owner:    the caller. One sink per data directory.
  * Lifetime: open .. end, with no add running.
@@ -34,7 +34,7 @@ struct snapshot_sink_options {
     uint64_t cluster_id;            /* SNAPSHOT_E_FOREIGN on a mismatch */
     uint64_t map_bytes;             /* as in store_options */
     uint64_t dirty_bytes_max;       /* as in store_options */
-    uint64_t batch_bytes;           /* of the memtable */
+    uint64_t batch_bytes;           /* for sorting, and at most as much for a batch */
     const struct cipher_keys *keys; /* as in store_options; borrowed */
 };
 
@@ -50,13 +50,15 @@ struct snapshot_add {
     /* Set on completion. */
     enum snapshot_err err; /* SNAPSHOT_E_SEQ: chunk ignored; see next_seq */
     uint64_t next_seq;     /* the next chunk expected; to be acknowledged */
-    bool complete;         /* with SNAPSHOT_OK: this was the last chunk; store.new is durable */
+    bool complete;         /* with SNAPSHOT_OK: store.new is published and durable */
+    bool is_merging; /* the sink has all chunks, but needs another add, whose chunk it ignores */
     /* Internal. */
     struct snapshot_sink *sink;
     struct io_job job;
 };
 
-/* Starts adding a chunk. No other add may be running, and the sink must not be complete. */
+/* Starts adding a chunk, or merging a batch. No other add may be running, and the sink must not be
+ * complete. */
 void snapshot_sink_add(struct snapshot_sink *sink, struct snapshot_add *add);
 
 /* Returns the metadata from the first chunk, whose position is state.applied. It is NULL until that

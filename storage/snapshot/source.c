@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/number.h"
 #include "storage/snapshot/compress.h"
 #include "storage/store/fault_handler.h"
 #include "storage/store/reader.h"
@@ -33,6 +34,7 @@ struct snapshot_source {
     struct store *store;
     uint64_t id;
     uint32_t row_bytes_max;
+    bool keeps_frames;
     struct store_pin pin;
     struct store_state state;
     struct arena meta_arena;
@@ -87,6 +89,7 @@ enum snapshot_err snapshot_source_open(struct snapshot_source **ret_source, stru
     source->store = store;
     source->id = options->id;
     source->row_bytes_max = options->row_bytes_max;
+    source->keeps_frames = options->keeps_frames;
     source->pin.until_ms = options->pin_until_ms;
     list_init(&source->pin.link);
     arena_init(&source->arena, ARENA_BYTES_MAX);
@@ -146,7 +149,8 @@ static size_t row_copy(const struct kv_record *record, uint64_t offset, uint8_t 
 {
     uint8_t header[SNAPSHOT_ROW_HEADER_BYTES];
     snapshot_row_encode(header, record);
-    const struct slice parts[] = { slice_of(header, sizeof header), record->key, record->value };
+    const struct slice parts[] = { slice_of(header, sizeof header), record->key,
+                                   snapshot_row_value(record) };
     size_t copied = 0;
     for (size_t i = 0; i < sizeof parts / sizeof parts[0] && copied < space; i++) {
         if (offset >= parts[i].size) {
@@ -162,6 +166,12 @@ static size_t row_copy(const struct kv_record *record, uint64_t offset, uint8_t 
     return copied;
 }
 
+static void row_drop(struct snapshot_source *source)
+{
+    source->partial = (struct kv_record){ 0 };
+    arena_reset(&source->arena);
+}
+
 /* Finds the system table row at the cursor, or the first one after it. */
 static enum store_err table_row_find(struct snapshot_source *source, MDB_txn *txn,
                                      struct kv_record *ret_row, bool *ret_found)
@@ -171,7 +181,7 @@ static enum store_err table_row_find(struct snapshot_source *source, MDB_txn *tx
     struct slice key = slice_of(at->table_key, at->table_key_bytes);
     bool has_started = at->offset > 0;
     MDB_cursor *rows;
-    arena_reset(&source->arena);
+    row_drop(source);
     int rc = mdb_cursor_open(txn, source->store->trees.table, &rows);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
@@ -198,10 +208,9 @@ static enum store_err record_find(struct snapshot_source *source, MDB_txn *txn,
         *ret_found = true;
         return STORE_OK;
     }
-    source->partial = (struct kv_record){ 0 };
-    arena_reset(&source->arena);
-    enum store_err err = rev_tree_next(txn, source->store->trees.rev, at->mod, &source->arena,
-                                       ret_record, ret_found);
+    row_drop(source);
+    enum store_err err = (source->keeps_frames ? rev_tree_next_stored : rev_tree_next)(
+        txn, source->store->trees.rev, at->mod, &source->arena, ret_record, ret_found);
     if (err != STORE_OK)
         return err;
     *ret_found = *ret_found && ret_record->mod.main <= source->state.revision;
@@ -236,9 +245,10 @@ static bool cursor_move(struct snapshot_source *source, const struct kv_record *
         memcpy(at->table_key, record->key.data, record->key.size);
         at->table_key_bytes = (uint32_t)record->key.size;
     }
-    if (at->offset < SNAPSHOT_ROW_HEADER_BYTES + record->key.size + record->value.size) {
+    size_t body_bytes = record->key.size + snapshot_row_value(record).size;
+    if (at->offset < SNAPSHOT_ROW_HEADER_BYTES + body_bytes) {
         /* Only a record that spans several tree rows is copied into the arena. */
-        if (at->tables_ended && record->key.size + record->value.size > REV_TREE_CHUNK_BYTES)
+        if (at->tables_ended && body_bytes > REV_TREE_CHUNK_BYTES)
             source->partial = *record;
         return false;
     }
@@ -248,7 +258,8 @@ static bool cursor_move(struct snapshot_source *source, const struct kv_record *
     return true;
 }
 
-/* Fills the chunk's row bytes, starting at source->to and advancing it. */
+/* Fills the chunk's row bytes, starting at source->to and advancing it. A compressed value takes
+ * the space of its plain size, which bounds the work of verifying a chunk at both ends. */
 static enum store_err rows_fill(struct snapshot_source *source, MDB_txn *txn, uint8_t *to,
                                 bool *ret_last)
 {
@@ -264,10 +275,13 @@ static enum store_err rows_fill(struct snapshot_source *source, MDB_txn *txn, ui
         *ret_last = !found;
         if (!found || space == 0)
             return found ? STORE_OK : census_end(&at->census);
-        size_t copied = row_copy(&record, at->offset, to + source->row_bytes_max - space, space);
+        size_t copied = row_copy(&record, at->offset, to, space);
+        to += copied;
         space -= copied;
         if (!cursor_move(source, &record, copied))
             return STORE_OK;
+        if (record.compressed.size > 0)
+            space -= min_u64(space, record.value_bytes - record.compressed.size);
         if (at->tables_ended)
             err = census_add(&at->census, txn, source->store->trees.rev, record.mod);
         if (err != STORE_OK)
@@ -333,10 +347,10 @@ static void read_run(struct io_job *job)
     read->block = block_new(SNAPSHOT_HEADER_BYTES + meta_bytes + source->row_bytes_max);
     read->err =
         read->block == NULL ? SNAPSHOT_E_NOMEM : snapshot_err_of_store(chunk_fill(source, read));
-    read->plain_bytes = read->chunk.size;
+    size_t plain_bytes = read->chunk.size;
     if (read->err == SNAPSHOT_OK && read->may_compress)
-        read->chunk.size = snapshot_compress(read->block->data, read->plain_bytes);
-    read->is_compressed = read->chunk.size < read->plain_bytes;
+        read->chunk.size = snapshot_compress(read->block->data, plain_bytes);
+    read->is_compressed = read->chunk.size < plain_bytes;
 }
 
 /* ---- event loop side ---- */

@@ -33,6 +33,7 @@ struct snapshot_source_options {
     uint64_t id;            /* in every chunk; chosen at random by the caller */
     uint32_t row_bytes_max; /* of a chunk: [SNAPSHOT_ROW_BYTES_MIN, SNAPSHOT_ROW_BYTES_MAX] */
     uint64_t pin_until_ms;  /* on the io's clock */
+    bool keeps_frames;      /* values are sent as they are stored, instead of decompressed */
 };
 
 /* Opens a source without reading anything yet. The store must have published something
@@ -57,7 +58,6 @@ struct snapshot_read {
     enum snapshot_err err;
     struct block *block; /* with SNAPSHOT_OK: one reference, owned by the caller */
     struct slice chunk;  /* points into the block */
-    size_t plain_bytes;  /* its size before compression */
     bool is_compressed;  /* see compress.h */
     bool last;
     /* Internal. */

@@ -24,12 +24,6 @@
 #include "storage/tree/count.h"
 #include "storage/tree/rev.h"
 
-/* Returns how many changes fit in half a transaction if each dirties two pages. */
-static uint64_t txn_changes_max(const struct store *s)
-{
-    return s->dirty_bytes_max / 2 / (2 * s->page_bytes);
-}
-
 static enum store_err old_keys_open(struct store_writer *w, int64_t revision,
                                     struct key_tree_cursor **ret_cursor)
 {
@@ -235,69 +229,22 @@ enum store_err store_counts_rebuild(struct store *s)
 
 /* ---- snapshots ---- */
 
-/* Computes the key's liveness after the batch minus its liveness before. A snapshot lacks compacted
- * versions, so a record alone does not show what it changes. */
-static enum store_err key_delta_read(const struct store_writer *w, const struct memtable_node *node,
-                                     int *ret_delta)
+/* Each level only grows at its end, by a row for every few dozen keys. */
+enum store_err store_counts_load(struct store_writer *w, struct slice key_before,
+                                 const struct kv_record *records, size_t count)
 {
-    struct kv_record before;
-    bool found;
+    enum { BYTES_PER_KEY = 32 };
+    struct count_tree_writer counts = { .rows = NULL };
     enum store_err err =
-        key_tree_get(w->txn, w->store->trees.key, memtable_key(node), INT64_MAX, &before, &found);
+        store_writer_reserve(w, COUNT_TREE_LEVELS * w->store->page_bytes + count * BYTES_PER_KEY);
     if (err == STORE_OK)
-        *ret_delta = (int)!memtable_record(node).tombstone - (int)(found && !before.tombstone);
-    return err;
-}
-
-/* Returns whether all of the count tree's pages fit in one transaction. */
-static bool count_tree_is_small(const struct store_writer *w)
-{
-    MDB_stat stat;
-    return mdb_stat(w->txn, w->store->trees.count, &stat) == MDB_SUCCESS &&
-           (stat.ms_branch_pages + stat.ms_leaf_pages) * stat.ms_psize <=
-               w->store->dirty_bytes_max / 4;
-}
-
-/* Writes as many changes as fit in one transaction, and advances *node past them. */
-static enum store_err txn_deltas_write(struct store_writer *w, struct count_tree_writer *counts,
-                                       const struct memtable_node **node)
-{
-    uint64_t left = txn_changes_max(w->store);
-    bool is_small = count_tree_is_small(w); /* if so, only new rows can exceed the budget */
-    enum store_err err = STORE_OK;
-    while (*node != NULL && left > 0 && err == STORE_OK) {
-        int delta = 0;
-        struct slice key = memtable_key(*node);
-        err = key_delta_read(w, *node, &delta);
-        if (err == STORE_OK && delta != 0) {
-            err = key_account(counts, &w->publish, key, delta);
-            left -= !is_small || count_tree_level_of(counts->seed, key) != COUNT_TREE_NONE;
-        }
-        do
-            *node = memtable_next(*node);
-        while (*node != NULL && slice_equal(memtable_key(*node), key));
+        err = count_tree_writer_begin(&counts, w->txn, w->store->trees.count, w->store->count_seed,
+                                      NULL);
+    for (size_t i = 0; i < count && err == STORE_OK; i++) {
+        if (!records[i].tombstone && !slice_equal(records[i].key, key_before))
+            err = key_account(&counts, &w->publish, records[i].key, 1);
+        key_before = records[i].key;
     }
-    return err;
-}
-
-enum store_err store_counts_load(struct store_writer *w, const struct memtable *memtable)
-{
-    const struct memtable_node *node = memtable_seek(memtable, slice_of(NULL, 0), INT64_MAX);
-    enum store_err err = STORE_OK;
-    while (node != NULL && err == STORE_OK) {
-        struct key_tree_cursor *before = NULL;
-        struct count_tree_writer counts = { .rows = NULL };
-        err = store_writer_reserve(w, w->store->dirty_bytes_max / 2);
-        if (err == STORE_OK)
-            err = old_keys_open(w, INT64_MAX, &before);
-        if (err == STORE_OK)
-            err = count_tree_writer_begin(&counts, w->txn, w->store->trees.count,
-                                          w->store->count_seed, before);
-        if (err == STORE_OK)
-            err = txn_deltas_write(w, &counts, &node);
-        enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
-        key_tree_cursor_close(before);
-        err = err == STORE_OK ? ended : err;
-    }
-    return err;
+    enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
+    return err == STORE_OK ? ended : err;
 }

@@ -29,8 +29,7 @@ static const struct memtable_node *run_gather(const struct memtable_node *node, 
     size_t count = 0;
     do {
         ret_records[count++] = memtable_record(node);
-        if (deltas != NULL)
-            store_count_deltas_add(deltas, node);
+        store_count_deltas_add(deltas, node);
         node = memtable_next(node);
     } while (node != NULL && run_of(memtable_revision(node), published) == run &&
              slice_equal(memtable_key(node), key));
@@ -38,8 +37,9 @@ static const struct memtable_node *run_gather(const struct memtable_node *node, 
     return node;
 }
 
-enum store_err store_keys_write(struct store_writer *w, const struct memtable *memtable,
-                                int64_t revision, struct store_count_deltas *deltas)
+/* Writes in key order, so that neighbors share a page. `revision` is about to be published. */
+static enum store_err keys_write(struct store_writer *w, const struct memtable *memtable,
+                                 int64_t revision, struct store_count_deltas *deltas)
 {
     const struct memtable_node *node = memtable_seek(memtable, slice_of(NULL, 0), INT64_MAX);
     while (node != NULL) {
@@ -53,6 +53,21 @@ enum store_err store_keys_write(struct store_writer *w, const struct memtable *m
             store_pace_work(&w->store->pace, w->store->io, STORE_PACE_KEY);
     }
     return STORE_OK;
+}
+
+enum store_err store_keys_load(struct store_writer *w, const struct kv_record *records,
+                               size_t count)
+{
+    enum store_err err = STORE_OK;
+    for (size_t first = 0, end = 0; first < count && err == STORE_OK; first = end) {
+        int64_t run = run_of(records[first].mod.main, INT64_MAX);
+        do
+            end++;
+        while (end < count && run_of(records[end].mod.main, INT64_MAX) == run &&
+               slice_equal(records[end].key, records[first].key));
+        err = store_writer_put_keys(w, &records[first], end - first);
+    }
+    return err;
 }
 
 static uint64_t rev_dirty_bytes(const struct store *s, size_t blob_bytes)
@@ -95,7 +110,7 @@ static enum store_err revs_write(struct store_writer *w, const struct memtable *
 static enum store_err memtable_write(struct store_writer *w, const struct memtable *memtable,
                                      struct store_visible next, struct store_count_deltas *deltas)
 {
-    enum store_err err = store_keys_write(w, memtable, next.revision, deltas);
+    enum store_err err = keys_write(w, memtable, next.revision, deltas);
     if (err == STORE_OK)
         err = revs_write(w, memtable);
     return err == STORE_OK ? store_tables_write(w, memtable, next.index) : err;

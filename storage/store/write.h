@@ -152,11 +152,10 @@ struct store_count_deltas {
     size_t capacity;
 };
 
-/* Writes a memtable to the key tree in key order, so that neighbors share a page. Values are not
- * needed. `revision` is about to be published. If `deltas` is not NULL, the count changes are
- * collected in it. */
-enum store_err store_keys_write(struct store_writer *w, const struct memtable *memtable,
-                                int64_t revision, struct store_count_deltas *deltas) MUST_USE;
+/* Appends a snapshot's records to the key tree. They must be ordered by key, and then newest first.
+ * Values are not needed. */
+enum store_err store_keys_load(struct store_writer *w, const struct kv_record *records,
+                               size_t count) MUST_USE;
 
 /* Writes a record to the rev tree. Cheapest in revision order. */
 enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record) MUST_USE;
@@ -192,9 +191,10 @@ enum store_err store_counts_flush(struct store_writer *w, const struct store_cou
 /* Likewise for a revision that only deletes keys, and whose rows are all in the rev tree. */
 enum store_err store_counts_flush_deletes(struct store_writer *w, int64_t revision) MUST_USE;
 
-/* Likewise for a batch of snapshot rows, which may lack earlier versions. Call it before the rows
- * are written. Takes several transactions. */
-enum store_err store_counts_load(struct store_writer *w, const struct memtable *memtable) MUST_USE;
+/* Counts the records of a store_keys_load. key_before is the last key of the previous call, or
+ * empty. */
+enum store_err store_counts_load(struct store_writer *w, struct slice key_before,
+                                 const struct kv_record *records, size_t count) MUST_USE;
 
 /* ---- the log ---- */
 

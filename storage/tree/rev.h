@@ -64,6 +64,11 @@ enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct 
 enum store_err rev_tree_next(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod, struct arena *arena,
                              struct kv_record *ret_record, bool *ret_found) MUST_USE;
 
+/* Like rev_tree_next, but a compressed value is verified and then returned only in that form. */
+enum store_err rev_tree_next_stored(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod,
+                                    struct arena *arena, struct kv_record *ret_record,
+                                    bool *ret_found) MUST_USE;
+
 /* Like rev_tree_seek and rev_tree_next, but a compressed value is left empty if the rest of the
  * record can be verified without it. value_bytes still has its size. */
 enum store_err rev_tree_seek_key(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,

@@ -28,6 +28,7 @@ struct scenario {
     const char *name;
     struct store_script_options script;
     bool with_journal;
+    bool is_snapshot;
     uint32_t nest_one_in;
     struct subject_faults faults;
     bool expects_violation; /* the injected fault must be detected */
@@ -63,6 +64,7 @@ static const struct scenario scenarios[] = {
       .nest_one_in = 10,
       .must_reach = REACH_SPILL },
     { .name = "repeated crashes", SCRIPT(5, 12, 600, LARGE), .nest_one_in = 3 },
+    { .name = "receiving a snapshot", SCRIPT(2, 24, 6000, SMALL), .is_snapshot = true },
     { .name = "store and journal",
       SCRIPT(5, 8, 600, LARGE),
       .with_journal = true,
@@ -130,6 +132,8 @@ static uint64_t count_violations(const struct scenario *scenario, uint64_t seed,
     x->expects_violation = scenario->expects_violation;
     if (scenario->with_journal)
         subject_node(x, &subject);
+    else if (scenario->is_snapshot)
+        subject_snapshot(x, &subject);
     else
         subject_store(x, &subject);
     explore_run(x);

@@ -452,11 +452,17 @@ static bool scrub_passes(struct store *store, struct error *error)
     return err == STORE_OK || error_set(error, "the scrub failed: %s", store_strerror(err));
 }
 
+bool store_script_holds_rows(struct store_script *s, struct store *store, uint32_t i,
+                             struct error *error)
+{
+    return trees_hold(s, store, i, error) && view_holds(s, store, i, error) &&
+           scrub_passes(store, error);
+}
+
 bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
                         struct error *error)
 {
-    return trees_hold(s, store, i, error) && log_holds(s, store, i, error) &&
-           view_holds(s, store, i, error) && scrub_passes(store, error);
+    return store_script_holds_rows(s, store, i, error) && log_holds(s, store, i, error);
 }
 
 /* ---- recovery ---- */

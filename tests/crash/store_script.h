@@ -76,6 +76,9 @@ bool store_script_find(const struct store_script *s, const struct store *store, 
 /* Returns true if the store holds exactly the expected contents of step i, and the scrub agrees. */
 bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
                         struct error *error);
+/* Likewise, but ignores the log, which a snapshot lacks. */
+bool store_script_holds_rows(struct store_script *s, struct store *store, uint32_t i,
+                             struct error *error);
 
 /* Recovers the store under `path` and checks that it matches a step in [low, high]. Then runs the
  * next flush and checks the result, both before and after reopening the store. */

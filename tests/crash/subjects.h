@@ -1,4 +1,4 @@
-/* subjects.h: the two subjects for explore.h: the store alone, and a node's complete data directory
+/* subjects.h: the subjects for explore.h: the store alone, and a node's complete data directory
  * with its identity, journal and store.
  *
  * Both run a store_script. The second first writes the script's entries to the journal, in batches
@@ -29,5 +29,7 @@ struct subject {
 
 void subject_store(struct explorer *x, struct subject *subject);
 void subject_node(struct explorer *x, struct subject *subject);
+/* Receives a snapshot of the script's last step. store.new must be complete or unpublished. */
+void subject_snapshot(struct explorer *x, struct subject *subject);
 
 #endif

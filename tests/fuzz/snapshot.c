@@ -109,12 +109,16 @@ static void rows_reseal(uint8_t *bytes, size_t size)
     struct kv_record record;
     while (size >= SNAPSHOT_ROW_HEADER_BYTES &&
            snapshot_row_decode(bytes, &record) == SNAPSHOT_OK) {
-        size_t row_bytes = SNAPSHOT_ROW_HEADER_BYTES + record.key.size + record.value.size;
+        size_t row_bytes =
+            SNAPSHOT_ROW_HEADER_BYTES + record.key.size + snapshot_row_value(&record).size;
         if (row_bytes > size)
             return;
         record.key.data = bytes + SNAPSHOT_ROW_HEADER_BYTES;
         record.value.data = record.key.data + record.key.size;
-        put_le64(bytes + ROW_AT_SUM, kv_record_checksum(&record));
+        if (record.compressed.size > 0)
+            record.compressed.data = record.value.data;
+        kv_record_finalize(&record);
+        put_le64(bytes + ROW_AT_SUM, record.checksum);
         bytes += row_bytes;
         size -= row_bytes;
     }

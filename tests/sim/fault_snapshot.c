@@ -12,7 +12,7 @@ enum { POLL_US = 100000, WATCH_US = 120 };
 enum trigger {
     TRIGGER_RECEIVING,
     TRIGGER_MANY_CHUNKS,
-    TRIGGER_COMPLETE,
+    TRIGGER_COMPLETE, /* with even seeds, already during the merge */
     TRIGGER_RESET,
     TRIGGER_SWITCH,
     TRIGGERS
@@ -87,7 +87,8 @@ static bool is_triggered(const struct fault_state *p, const struct node_debug_st
     case TRIGGER_MANY_CHUNKS:
         return node->snapshot_stage == NODE_SNAPSHOT_RECEIVING && node->snapshot_chunks > 5;
     case TRIGGER_COMPLETE:
-        return node->snapshot_stage == NODE_SNAPSHOT_COMPLETE;
+        return node->snapshot_stage == NODE_SNAPSHOT_COMPLETE ||
+               (node->snapshot_is_merging && p->nemesis->sim->options.seed % 2 == 0);
     case TRIGGER_RESET:
         return node->snapshot_stage == NODE_SNAPSHOT_RESETTING;
     case TRIGGER_SWITCH:

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "operations.pb-c.h"
 #include "rpc.pb-c.h"
 #include "tests/sim/check.h"
@@ -308,6 +309,14 @@ void scenario_compact(struct scenario_run *s, uint32_t node, int64_t revision)
     await_ok(s, scenario_begin_compact(s, node, revision, true));
 }
 
+static void text_randomize(struct prng *rng, char *text, size_t size)
+{
+    for (size_t at = 0; at + sizeof(uint64_t) <= size; at += sizeof(uint64_t))
+        put_le64((uint8_t *)text + at, prng_next(rng));
+    for (char *at = text; (at = memchr(at, 0, size - (size_t)(at - text))) != NULL;)
+        *at = 1;
+}
+
 void scenario_write_bulk(struct scenario_run *s, uint32_t node)
 {
     enum { WRITES = 800, VALUE_BYTES = 12 << 10, IN_FLIGHT = 20 };
@@ -321,6 +330,9 @@ void scenario_write_bulk(struct scenario_run *s, uint32_t node)
         if (*op)
             scenario_expect(s, scenario_await(s, *op)->is_ok, "a write failed: %s",
                             (*op)->response.text);
+        /* A snapshot of compressible values would hardly notice a scenario's rate limit. */
+        if (scenario_host(s, node)->snapshot_bytes_per_s != 0)
+            text_randomize(&s->rng, value, VALUE_BYTES);
         *op = scenario_begin_put(s, node, key, value);
     }
     for (uint32_t i = 0; i < IN_FLIGHT; i++)

@@ -59,6 +59,46 @@ static void test_snapshot_killed(struct scenario_run *s)
     scenario_heal(s);
 }
 
+static bool is_merging(struct scenario_run *s, uint32_t node)
+{
+    const struct node_debug_state *state = sim_host_inspect(scenario_host(s, node));
+    return state && state->snapshot_is_merging;
+}
+
+/* Each batch of keys is slow, so the merge takes longer than any of the sender's timeouts. */
+static void test_snapshot_merge(struct scenario_run *s)
+{
+    enum { JOB_MS = 20000, MERGE_JOBS = 5 };
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scenario_host(s, i)->memtable_bytes_max = 24 << 10;
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t behind = scenario_other(s, leader, leader);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(scenario_host(s, behind));
+    scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
+    scenario_write_bulk(s, leader);
+    scenario_start_node(s, behind);
+    while (!scenario_has_failed(s) && !is_merging(s, behind)) {
+        scenario_expect(s, scenario_snapshots_received(s, behind) == 0, "the merge was missed");
+        scenario_advance_us(s, 50);
+    }
+    if (scenario_has_failed(s))
+        return;
+    const struct node *sender = sim_host_node(scenario_host(s, leader));
+    uint64_t failed = node_counters(sender).snapshots_failed;
+    for (int i = 0; i < MERGE_JOBS && !scenario_has_failed(s); i++) {
+        scenario_expect(
+            s, scenario_delay_job(s, behind, IO_POOL_DISK, JOB_MS) && is_merging(s, behind),
+            "the merge has too few batches");
+        scenario_advance(s, JOB_MS);
+    }
+    if (!scenario_has_failed(s))
+        scenario_expect(s, node_counters(sender).snapshots_failed == failed, "the sender gave up");
+    scenario_heal(s);
+}
+
 /* ---- snapshot throughput ---- */
 
 static const struct transfer {
@@ -107,6 +147,9 @@ static void test_snapshot_throughput(struct scenario_run *s)
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         sim_host_use_real_limits(scenario_host(s, i));
         scenario_host(s, i)->memtable_bytes_max = 1 << 20;
+        /* The limit counts the bytes sent, so it must not hold back compressible values. */
+        scenario_host(s, i)->snapshot_bytes_per_s =
+            t->symbols < 255 ? 1000 * t->bytes_per_ms : real.snapshot_bytes_per_s;
     }
     scenario_start(s);
     uint32_t leader = scenario_leader(s);
@@ -398,6 +441,8 @@ const struct scenario scenarios_of_members[] = {
     { "etcd-18055", "a second snapshot right after the first is harmless", test_18055, .nodes = 3 },
     { "snapshot-killed", "a crash while receiving a snapshot is harmless", test_snapshot_killed,
       .nodes = 3 },
+    { "snapshot-merge", "a snapshot does not time out while its keys are merged",
+      test_snapshot_merge, .nodes = 3, .is_long = true },
     { "snapshot-throughput", "a snapshot fills a long link, and does not flood a slow one",
       test_snapshot_throughput, .nodes = 3 },
     { "etcd-19557", "a learner's promotion survives crashes and is carried by snapshots",

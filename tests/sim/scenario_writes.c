@@ -366,7 +366,7 @@ static void test_snapshot_during_writes(struct scenario_run *s)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         scenario_host(s, i)->memtable_bytes_max = 32 << 10;
-        scenario_host(s, i)->snapshot_bytes_per_s = 150 << 10;
+        scenario_host(s, i)->snapshot_bytes_per_s = 25 << 10;
     }
     scenario_start(s);
     uint32_t leader = scenario_leader(s);

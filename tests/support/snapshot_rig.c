@@ -35,6 +35,7 @@ struct snapshot_source *snapshot_rig_source(struct store_rig *rig, uint32_t row_
         .id = SNAPSHOT_RIG_ID,
         .row_bytes_max = row_bytes_max,
         .pin_until_ms = SNAPSHOT_RIG_HOLD_MS,
+        .keeps_frames = true,
     };
     struct snapshot_source *source = NULL;
     ASSERT(snapshot_source_open(&source, rig->store, &options) == SNAPSHOT_OK);
@@ -81,8 +82,11 @@ struct snapshot_add snapshot_rig_add(struct snapshot_sink *sink, struct slice ch
 {
     bool is_done = false;
     struct snapshot_add add = { .chunk = chunk, .done = on_added, .owner = &is_done };
-    snapshot_sink_add(sink, &add);
-    ASSERT(is_done);
+    do {
+        is_done = false;
+        snapshot_sink_add(sink, &add);
+        ASSERT(is_done);
+    } while (add.is_merging);
     return add;
 }
 

@@ -22,6 +22,7 @@ struct snapshot_sink *snapshot_rig_sink(struct store_rig *rig, uint64_t batch_by
 
 /* On SNAPSHOT_OK, the caller must unref read.block. */
 struct snapshot_read snapshot_rig_read(struct snapshot_source *source, uint64_t seq);
+/* The last chunk includes the whole merge. */
 struct snapshot_add snapshot_rig_add(struct snapshot_sink *sink, struct slice chunk);
 void snapshot_rig_end(struct snapshot_sink *sink, bool keep);
 

@@ -105,7 +105,7 @@ $(B)/holdfast-sim: $(SIM_O) $(NEXT_O) $(call support,fake_disk fake_io counts_ch
 $(B)/tests/crash/crash_images: private ALL_LDFLAGS += -rdynamic
 $(B)/tests/crash/crash_images: private ALL_LDFLAGS += -Wl,--wrap=compress_value -Wl,--wrap=pack_rewrite
 $(B)/tests/crash/crash_images: $(call objects,tests/crash) \
-		$(call support,store_model store_rig inline_io counts_check rows_model) $(LIB)
+		$(call support,store_model store_rig snapshot_rig inline_io counts_check rows_model) $(LIB)
 	$(LINK)
 
 FUZZ_O := $(filter-out %/libfuzzer.o,$(call objects,tests/fuzz)) \

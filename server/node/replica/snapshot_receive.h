@@ -26,6 +26,7 @@ bool node_snapshot_is_obsolete(const struct node *node, struct raft_pos pos);
 
 /* Returns the number of chunks received so far, or 0 if no snapshot is being received. */
 uint64_t node_snapshot_receive_chunks(const struct node *node);
+bool node_snapshot_receive_is_merging(const struct node *node);
 
 extern const struct node_module node_snapshot_receive_module;
 

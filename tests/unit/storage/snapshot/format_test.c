@@ -306,3 +306,14 @@ Test(snapshot_format, golden_table_row)
         cr_assert_eq(snapshot_row_decode(bytes, &row), SNAPSHOT_E_BAD, "byte %zu", at);
     }
 }
+
+Test(snapshot_format, compressed_row_matches_golden_bytes)
+{
+    struct kv_record row = { .key.size = 2, .compressed.size = 30, .mod.main = 7 };
+    static const uint8_t golden[SNAPSHOT_ROW_HEADER_BYTES] = { 3, [4] = 2, [8] = 30, [16] = 7 };
+    uint8_t bytes[SNAPSHOT_ROW_HEADER_BYTES];
+    snapshot_row_encode(bytes, &row);
+    cr_assert_eq(memcmp(bytes, golden, sizeof golden), 0);
+    cr_assert_eq(snapshot_row_decode(bytes, &row), SNAPSHOT_OK);
+    cr_assert(row.compressed.size == 30 && row.value.size == 0);
+}

@@ -1,4 +1,5 @@
 #include <criterion/criterion.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/wait.h>
@@ -9,6 +10,7 @@
 #include "base/checksum.h"
 #include "storage/snapshot/switch.h"
 #include "storage/store/write.h"
+#include "storage/tree/compress.h"
 #include "tests/support/snapshot_rig.h"
 #include "tests/support/store_model.h"
 
@@ -124,6 +126,83 @@ Test(snapshot, transfers_an_empty_store)
     struct snapshot_sink *sink = snapshot_rig_sink(&to, 1 << 20);
     snapshot_rig_copy(snapshot_rig_source(&from, 4096), sink);
     install_and_expect(&model, &state);
+}
+
+static void flush_memtable(struct memtable *memtable)
+{
+    entries[entry_count] =
+        store_rig_entry((struct raft_pos){ .term = 1, .index = entry_count + 1 }, 40);
+    struct store_flush f = store_rig_flush_of(&from, memtable, &entries[entry_count++], 1);
+    f.state.revision = model.revision;
+    cr_assert_eq(store_rig_flush(&from, &f), STORE_OK);
+    memtable_unref(memtable);
+}
+
+/* Flushes `count` keys in scattered order, outside the model. */
+static void flush_keys(uint32_t count, struct slice value)
+{
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
+    for (uint32_t i = 0; i < count; i++) {
+        uint8_t key[8];
+        put_be64(key, checksum_u64(0, i));
+        struct kv_record record = store_rig_record(slice_of(key, sizeof key), value,
+                                                   (struct kv_revision){ ++model.revision, 0 });
+        ASSERT(memtable_insert(memtable, &record));
+    }
+    flush_memtable(memtable);
+}
+
+/* Rewriting the tree would leave its old pages free. */
+Test(snapshot, key_tree_is_written_once)
+{
+    flush_keys(30000, slice_of_text("v"));
+    struct snapshot_sink *sink = snapshot_rig_sink(&to, 256 << 10);
+    snapshot_rig_copy(snapshot_rig_source(&from, 100000), sink);
+    cr_assert_eq(store_switch(snapshot_rig_dir(&to)), STORE_OK);
+    cr_assert_eq(store_rig_open(&to), STORE_OK);
+    struct store_usage usage = store_usage(to.store);
+    cr_assert_lt(usage.file_bytes, usage.in_use_bytes + 64 * to.store->page_bytes);
+    cr_assert_eq(store_rig_scrub(to.store), STORE_OK);
+    cr_assert_eq(to.state.tombstone_bytes, store_published(from.store)->tombstone_bytes);
+}
+
+Test(snapshot, a_chunk_has_stored_frames_up_to_their_plain_size)
+{
+    static const uint8_t zeros[10000];
+    flush_keys(20, slice_of(zeros, sizeof zeros));
+    struct snapshot_source *source = snapshot_rig_source(&from, 5 * sizeof zeros);
+    block_unref(snapshot_rig_read(source, 0).block);
+    cr_assert_eq(snapshot_source_progress(source).rows, 5);
+    cr_assert_lt(snapshot_source_progress(source).bytes, 1000);
+    snapshot_source_close(source);
+}
+
+/* The first chunk has only table rows, and reading them frees the memory of a partly sent record.
+ */
+Test(snapshot, rereading_the_first_chunk_does_not_disturb_a_long_record)
+{
+    uint8_t value[20000];
+    for (size_t i = 0; i < sizeof value; i++)
+        value[i] = (uint8_t)prng_next(&model.prng);
+    flush_keys(1, slice_of(value, sizeof value));
+    struct memtable *rows = memtable_new(hash_seed_fixed(1));
+    struct kv_record row = { .key = slice_of_text("row"), .value = slice_of(value, 4000) };
+    kv_record_finalize(&row);
+    row.mod.main = 2;
+    cr_assert(memtable_insert_row(rows, &row));
+    flush_memtable(rows);
+    struct snapshot_source *source = snapshot_rig_source(&from, SNAPSHOT_ROW_BYTES_MIN);
+    struct snapshot_sink *sink = snapshot_rig_sink(&to, 1 << 20);
+    IGNORE(mallopt(M_PERTURB, 0x55) == 0, "sanitizers use their own allocator");
+    for (uint64_t seq = 0; snapshot_source_may_read(source, seq); seq++) {
+        struct snapshot_read read = snapshot_rig_read(source, seq);
+        cr_assert_eq(snapshot_rig_add(sink, read.chunk).err, SNAPSHOT_OK);
+        block_unref(read.block);
+        block_unref(snapshot_rig_read(source, 0).block);
+    }
+    cr_assert_eq(snapshot_sink_progress(sink).rows, 2);
+    snapshot_source_close(source);
+    snapshot_rig_end(sink, false);
 }
 
 /* Later flushes are not part of the snapshot, and the installed store accepts further entries. */
@@ -438,6 +517,22 @@ Test(snapshot, damaged_row_fails_the_read)
     }
 }
 
+/* Random bytes are stored literally, so the damaged frame still decompresses. */
+Test(snapshot, damaged_frame_fails_the_read)
+{
+    uint8_t value[2000] = { 0 };
+    for (size_t i = 0; i < 300; i++)
+        value[i] = (uint8_t)prng_next(&model.prng);
+    flush_keys(1, slice_of(value, sizeof value));
+    for (size_t at = 200; at < 220; at++) {
+        row_damage(&from, 0, at);
+        struct snapshot_source *source = snapshot_rig_source(&from, SNAPSHOT_ROW_BYTES_MAX);
+        cr_assert_eq(snapshot_rig_read(source, 0).err, SNAPSHOT_E_CORRUPT, "byte %zu", at);
+        snapshot_source_close(source);
+        row_damage(&from, 0, at);
+    }
+}
+
 /* ---- the sink ---- */
 
 static uint8_t *chunk_copy(struct slice chunk)
@@ -608,9 +703,8 @@ static enum snapshot_err forged_add(const struct kv_record *records, size_t coun
         at += SNAPSHOT_ROW_HEADER_BYTES;
         memcpy(at, records[i].key.data, records[i].key.size);
         at += records[i].key.size;
-        if (records[i].value.size > 0)
-            memcpy(at, records[i].value.data, records[i].value.size);
-        at += records[i].value.size;
+        slice_copy(at, snapshot_row_value(&records[i]));
+        at += snapshot_row_value(&records[i]).size;
     }
     struct snapshot_chunk_header header = {
         .id = SNAPSHOT_RIG_ID,
@@ -641,6 +735,8 @@ Test(snapshot, sink_rejects_impossible_rows)
     cr_assert_eq(forged_add(&good, 1, 1, 1), SNAPSHOT_E_BAD, "truncated row");
     cr_assert_eq(forged_add(&good, 1, SNAPSHOT_ROW_HEADER_BYTES, 0), SNAPSHOT_E_BAD, "likewise");
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "duplicate revision");
+    pair[1] = store_rig_record(key, value, (struct kv_revision){ 7, 1 });
+    cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "a revision changes a key twice");
     pair[1] = store_rig_record(key, value, (struct kv_revision){ 6, 9 });
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "decreasing revisions");
     pair[1] = store_rig_record(key, value, (struct kv_revision){ 51, 0 });
@@ -654,6 +750,31 @@ Test(snapshot, sink_rejects_impossible_rows)
     pair[1].value_bytes = 1;
     pair[1].checksum = kv_record_checksum(&pair[1]);
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "a tombstone with a value");
+}
+
+Test(snapshot, sink_verifies_compressed_values)
+{
+    static const uint8_t plain[1000] = "a value";
+    uint8_t bytes[100];
+    size_t size;
+    uint8_t *frame = compress_value(slice_of(plain, sizeof plain), &size);
+    put_le32(bytes, sizeof plain);
+    put_le64(bytes + COMPRESSED_AT_CHECKSUM, checksum(slice_of(plain, sizeof plain), 0));
+    memcpy(bytes + COMPRESSED_AT_FRAME, frame, size);
+    free(frame);
+    struct kv_record record = store_rig_record(slice_of_text("k"), slice_of(plain, sizeof plain),
+                                               (struct kv_revision){ 7, 0 });
+    record.compressed = slice_of(bytes, COMPRESSED_AT_FRAME + size);
+    cr_assert_eq(forged_add(&record, 1, 0, 1), SNAPSHOT_OK);
+    for (size_t at = 0; at <= COMPRESSED_AT_FRAME; at++) {
+        struct kv_record forged = record;
+        bytes[at] ^= 0x40;
+        kv_record_finalize(&forged);
+        cr_assert_eq(forged_add(&forged, 1, 0, 1), SNAPSHOT_E_BAD, "byte %zu", at);
+        bytes[at] ^= 0x40;
+    }
+    while (--record.compressed.size > 0)
+        cr_assert_eq(forged_add(&record, 1, 0, 1), SNAPSHOT_E_BAD, "truncated");
 }
 
 Test(snapshot, discarded_complete_snapshot_is_removed)
