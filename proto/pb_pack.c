@@ -6,6 +6,9 @@
 #include "base/varint.h"
 #include "command.pb-c.h"
 
+/* In a smaller message, protobuf-c's moves cost less than avoiding them. */
+enum { PREPEND_BYTES_MIN = 512 };
+
 /* These types have only submessages, and bool and int64 fields with implicit presence. */
 static bool can_nest(const ProtobufCMessageDescriptor *type)
 {
@@ -13,6 +16,9 @@ static bool can_nest(const ProtobufCMessageDescriptor *type)
            type == &etcdserverpb__response_op__descriptor ||
            type == &etcdserverpb__txn_request__descriptor ||
            type == &etcdserverpb__request_op__descriptor ||
+           type == &etcdserverpb__range_response__descriptor ||
+           type == &etcdserverpb__put_response__descriptor ||
+           type == &etcdserverpb__delete_range_response__descriptor ||
            type == &holdfastpb__replay__descriptor || type == &holdfastpb__command__descriptor;
 }
 
@@ -91,7 +97,7 @@ static uint8_t *message_prepend(uint8_t *end, const ProtobufCMessage *message)
 
 void pb_pack(const ProtobufCMessage *message, size_t size, uint8_t *to)
 {
-    if (!can_nest(message->descriptor)) {
+    if (size < PREPEND_BYTES_MIN || !can_nest(message->descriptor)) {
         protobuf_c_message_pack(message, to);
         return;
     }

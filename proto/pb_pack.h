@@ -2,8 +2,8 @@
  *
  * protobuf-c packs a submessage before it knows its length, then moves it to make space for the
  * length prefix. It therefore copies every byte once per level, and clients control the depth of a
- * transaction. Here, messages that contain transactions are packed back to front, which needs no
- * moves. The output is identical to protobuf-c's.
+ * transaction. Here, large messages that contain transactions or values are packed back to front,
+ * which needs no moves. The output is identical to protobuf-c's.
  *
  * Owner:    the caller; nothing is retained.
  * Thread:   any. */

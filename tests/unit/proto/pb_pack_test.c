@@ -96,4 +96,23 @@ Test(pb_pack, a_command_matches_protobuf_c)
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_REPLAY;
     command.replay = &replay;
     expect_same_bytes(&command.base);
+    replay.txn->compare[0]->key = (ProtobufCBinaryData){ sizeof value, value };
+    expect_same_bytes(&command.base);
+}
+
+Test(pb_pack, responses_with_values_match_protobuf_c)
+{
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+    Mvccpb__KeyValue *kvs[] = { &kv, &kv };
+    kv.value = (ProtobufCBinaryData){ sizeof value, value };
+    Etcdserverpb__RangeResponse range = ETCDSERVERPB__RANGE_RESPONSE__INIT;
+    Etcdserverpb__DeleteRangeResponse deleted = ETCDSERVERPB__DELETE_RANGE_RESPONSE__INIT;
+    range.header = deleted.header = &header;
+    range.kvs = deleted.prev_kvs = kvs;
+    range.n_kvs = deleted.n_prev_kvs = 2;
+    range.count = deleted.deleted = 300;
+    range.more = true;
+    expect_same_bytes(&range.base);
+    expect_same_bytes(&deleted.base);
 }
