@@ -114,7 +114,7 @@ ssize_t client_socket_recv(struct client_socket *s, void *to, size_t size)
     if (!s->state)
         return recv(s->fd, to, size, 0);
     for (;;) {
-        int64_t got = s->ops->read(s->state, to, size);
+        int64_t got = s->ops->read(s->state, &(struct slice){ 0 }, to, size);
         if (got > 0)
             return (ssize_t)got;
         if (got < 0) {

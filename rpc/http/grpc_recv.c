@@ -14,6 +14,8 @@
 enum {
     TEXT_BYTES_MAX = 1024,
     IN_BYTES_MIN = 1024,
+    IN_SHORT_BYTES = 4 << 10, /* once this much has arrived, the buffer may have IN_LONG_BYTES */
+    IN_LONG_BYTES = 64 << 10,
     ARENA_SMALL_BYTES = 2048, /* one chunk */
     SMALL_BYTES = 1024,       /* not charged: all pending requests this small total a few MiB */
     DECODED_SMALL_BYTES = 3 * ARENA_SMALL_BYTES, /* the first two chunks */
@@ -425,7 +427,8 @@ static bool in_charge(struct grpc_call *call, uint64_t bytes)
     return false;
 }
 
-/* The buffer grows with the bytes received, never with the declared size alone (I9). */
+/* The charge grows with the bytes received, never with the declared size alone (I9). Each step
+ * copies the buffer, so it takes few of them, and only one if the message has a reservation. */
 static bool in_append(struct grpc_call *call, struct slice bytes, size_t message_bytes)
 {
     struct grpc_in *in = &call->in;
@@ -436,7 +439,9 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
     bool is_charged = grpc_reservation_is_waiting(&call->reservation) && need <= message_bytes;
     if (need > in->capacity) {
         size_t capacity = in->capacity * 2 > IN_BYTES_MIN ? in->capacity * 2 : IN_BYTES_MIN;
-        if (capacity > message_bytes)
+        if (need >= IN_SHORT_BYTES && capacity < IN_LONG_BYTES)
+            capacity = IN_LONG_BYTES;
+        if (capacity > message_bytes || message_bytes <= in->charged_bytes)
             capacity = message_bytes;
         if (capacity < need)
             capacity = need;

@@ -15,7 +15,7 @@ _Static_assert(HTTP_FILL_BYTES <= 0xffff, "a chunk size must fit in four hex dig
 
 bool http1_put(struct http1 *h, struct slice bytes)
 {
-    uint8_t *to = conn_out_reserve(h->conn, bytes.size);
+    uint8_t *to = conn_out_reserve(h->conn, bytes.size, 0);
     if (!to) {
         conn_fail(h->conn, CONN_END_NOMEM);
         return false;

@@ -137,7 +137,7 @@ static int64_t channel_receive_some(struct channel *ch, uint8_t *bytes, size_t s
         return recv(ch->fd, bytes, size, 0);
     int64_t n;
     do
-        n = ch->ops->read(ch->state, bytes, size);
+        n = ch->ops->read(ch->state, &(struct slice){ 0 }, bytes, size);
     while (n == 0 && channel_fill(ch));
     return n > 0 ? n : 0;
 }

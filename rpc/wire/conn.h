@@ -176,7 +176,7 @@ struct conn {
     bool reading;         /* a receive is in flight */
     bool paused;          /* do not receive */
     bool suspended;       /* the session accepts no input until conn_resume_input */
-    bool sending;         /* a send is in flight: the kernel is using out.data */
+    bool sending;         /* a send is in flight: the stream is using out.data, if any */
     bool close_when_sent; /* close once all output is sent */
     bool half_closed;     /* the client has half-closed and is waiting for the response */
     uint8_t first_size;
@@ -278,8 +278,9 @@ void conn_close_when_sent(struct conn *c);
 void conn_wake_by(struct conn *c, uint64_t at_ms);
 
 /* Reserves `size` bytes at the end of the output buffer. Valid only during events->pump. Returns
- * NULL if out of memory. */
-uint8_t *conn_out_reserve(struct conn *c, size_t size);
+ * NULL if out of memory. Growing copies the buffer, so it then also makes space for queued_bytes,
+ * an estimate of the output that will follow. */
+uint8_t *conn_out_reserve(struct conn *c, size_t size, uint64_t queued_bytes);
 
 static inline bool conn_out_is_full(const struct conn *c)
 {

@@ -44,8 +44,11 @@ struct wire_filter_ops {
     bool (*watch)(void *state, void (*on_revoked)(void *owner), void *owner);
     bool (*take)(void *state, struct slice bytes);
     /* Writes plaintext to `to` and returns its size, 0 if none is available yet, or -errno if no
-     * more will arrive. -ESHUTDOWN means that the peer shut the stream down cleanly. */
-    int64_t (*read)(void *state, uint8_t *to, size_t size);
+     * more will arrive. -ESHUTDOWN means that the peer shut the stream down cleanly.
+     *
+     * *input, which may be empty, follows the bytes given to `take`, and saves copying them. It is
+     * advanced past what was consumed, which is all of it if the result is 0. */
+    int64_t (*read)(void *state, struct slice *input, uint8_t *to, size_t size);
     bool (*write)(void *state, struct slice plain);
     void (*end)(void *state);                       /* notifies the peer that output is finished */
     bool (*drain)(void *state, struct buffer *out); /* `out` is growable */

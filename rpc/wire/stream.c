@@ -243,23 +243,23 @@ static void on_raw_sent(void *owner, int32_t result)
 
 static void handshake_schedule(struct wire_filtered *f);
 
-static int64_t read_timed(struct wire_filtered *f, uint8_t *to, size_t size)
+static int64_t read_timed(struct wire_filtered *f, struct slice *input, uint8_t *to, size_t size)
 {
     struct wire_stream *s = f->stream;
     if (!s->on_read_time)
-        return f->filter->ops->read(f->state, to, size);
+        return f->filter->ops->read(f->state, input, to, size);
     uint64_t start_us = s->io->ops->now_us(s->io);
-    int64_t got = f->filter->ops->read(f->state, to, size);
+    int64_t got = f->filter->ops->read(f->state, input, to, size);
     s->on_read_time(s, s->io->ops->now_us(s->io) - start_us);
     return got;
 }
 
 /* Delivers everything that was received, even if the owner cancels in the meantime. */
-static void deliver(struct wire_filtered *f)
+static void deliver(struct wire_filtered *f, struct slice input)
 {
     uint8_t plain[16 * 1024]; /* the largest TLS record */
     int64_t size;
-    while ((size = read_timed(f, plain, sizeof plain)) > 0)
+    while ((size = read_timed(f, &input, plain, sizeof plain)) > 0)
         f->recv_fn(f->recv_owner, slice_of(plain, (size_t)size), (int32_t)size);
     if (size == -ESHUTDOWN) {
         f->has_ended = true;
@@ -284,15 +284,18 @@ static void backlog_add(struct wire_filtered *f, struct slice bytes)
     report_memory(f);
 }
 
+/* The filter reads the receive buffer in place. It takes a copy of the backlog's chunk, because the
+ * owner may free the backlog in its callback, with wire_shutdown. */
 static void decrypt_chunk(struct wire_filtered *f)
 {
+    struct slice input = { 0 };
     struct slice chunk = chunk_of(&f->backlog, f->backlog_offset);
     if (chunk.size > 0) {
         f->backlog_offset += chunk.size;
     } else if (f->borrowed.size > 0) {
-        chunk = f->borrowed;
-        chunk.size = chunk.size < WIRE_DECRYPT_BYTES ? chunk.size : WIRE_DECRYPT_BYTES;
-        f->borrowed = slice_of(f->borrowed.data + chunk.size, f->borrowed.size - chunk.size);
+        input = f->borrowed;
+        input.size = input.size < WIRE_DECRYPT_BYTES ? input.size : WIRE_DECRYPT_BYTES;
+        f->borrowed = slice_of(f->borrowed.data + input.size, f->borrowed.size - input.size);
     }
     f->has_leftover = false;
     if (chunk.size > 0 && !f->filter->ops->take(f->state, chunk))
@@ -300,7 +303,7 @@ static void decrypt_chunk(struct wire_filtered *f)
     if (f->backlog.size > 0 && f->backlog_offset == f->backlog.size)
         input_drop(f);
     if (f->failed == 0)
-        deliver(f);
+        deliver(f, input);
     if (f->failed != 0 || f->has_ended)
         input_drop(f);
     send_more(f);
@@ -561,6 +564,11 @@ int wire_send(struct wire_stream *s, struct slice bytes, io_done_fn *fn, void *o
     if (f->failed != 0)
         f->send_fn = NULL; /* the error is returned here, so no completion follows */
     return f->failed;
+}
+
+bool wire_send_is_copied(const struct wire_stream *s)
+{
+    return s->filtered->plain_done_bytes == s->filtered->plain.size;
 }
 
 void wire_recv_cancel(struct wire_stream *s)

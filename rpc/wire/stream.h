@@ -68,6 +68,10 @@ void wire_decrypt(struct wire_stream *s);
 int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner);
 int wire_send(struct wire_stream *s, struct slice bytes, io_done_fn *fn, void *owner);
 
+/* Returns whether the filter has consumed all bytes of the pending send, so that the owner may free
+ * them before it completes. The stream must have a filter. */
+bool wire_send_is_copied(const struct wire_stream *s);
+
 /* May also be called when no receive is in flight. */
 void wire_recv_cancel(struct wire_stream *s);
 void wire_send_cancel(struct wire_stream *s);

@@ -30,10 +30,11 @@ struct tls_state {
     SSL *ssl;
     struct buffer in; /* from the socket, consumed up to in_done */
     size_t in_done;
-    struct buffer out;   /* for the socket */
-    bool may_be_plain;   /* until the first byte arrives */
-    bool is_plain;       /* bytes pass unchanged */
-    bool is_established; /* the handshake is complete */
+    struct slice borrowed; /* during state_read: the input that follows `in` */
+    struct buffer out;     /* for the socket */
+    bool may_be_plain;     /* until the first byte arrives */
+    bool is_plain;         /* bytes pass unchanged */
+    bool is_established;   /* the handshake is complete */
     size_t handshake_bytes;
     size_t handshake_records;
     const char *refusal; /* the limit that the peer exceeded, or NULL */
@@ -46,13 +47,23 @@ struct tls_state {
 
 /* ---- a BIO over the two buffers, which are freed while a connection is idle ---- */
 
+static size_t borrowed_read(struct tls_state *s, void *to, size_t size)
+{
+    size_t taken = size < s->borrowed.size ? size : s->borrowed.size;
+    if (taken == 0)
+        return 0;
+    memcpy(to, s->borrowed.data, taken);
+    s->borrowed = slice_of(s->borrowed.data + taken, s->borrowed.size - taken);
+    return taken;
+}
+
 /* Returns the number of bytes read, which may be 0. */
 static size_t in_read(struct tls_state *s, void *to, size_t size)
 {
     size_t left = s->in.size - s->in_done;
     size_t taken = size < left ? size : left;
     if (taken == 0)
-        return 0;
+        return borrowed_read(s, to, size);
     memcpy(to, s->in.data + s->in_done, taken);
     s->in_done += taken;
     if (taken == left) {
@@ -309,13 +320,12 @@ static bool state_take(void *state, struct slice bytes)
     return buffer_add(&s->in, bytes);
 }
 
-static int64_t state_read(void *state, uint8_t *to, size_t size)
+static int64_t plain_read(struct tls_state *s, uint8_t *to, size_t size)
 {
-    struct tls_state *s = state;
     ASSERT(size <= INT32_MAX);
     if (s->is_plain)
         return (int64_t)in_read(s, to, size);
-    if (s->in.size == 0 && !SSL_has_pending(s->ssl))
+    if (s->in.size == 0 && s->borrowed.size == 0 && !SSL_has_pending(s->ssl))
         return 0; /* OpenSSL would allocate its read buffer to find that out */
     errors_clear();
     size_t out_bytes = s->out.size;
@@ -336,6 +346,21 @@ static int64_t state_read(void *state, uint8_t *to, size_t size)
     /* With TLS 1.3, this is when a client learns that its certificate was missing or rejected. */
     save_reason(s, ERR_reason_error_string(ERR_peek_last_error()), "");
     return -EPROTO;
+}
+
+static int64_t state_read(void *state, struct slice *input, uint8_t *to, size_t size)
+{
+    struct tls_state *s = state;
+    s->borrowed = *input;
+    int64_t got = plain_read(s, to, size);
+    *input = s->borrowed;
+    s->borrowed.size = 0;
+    /* OpenSSL does not promise to exhaust its input before it asks for more. */
+    if (got == 0 && input->size > 0) {
+        got = state_take(s, *input) ? 0 : -ENOMEM;
+        input->size = 0;
+    }
+    return got;
 }
 
 static bool state_write(void *state, struct slice plain)

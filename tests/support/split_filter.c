@@ -85,9 +85,12 @@ static bool split_take(void *state, struct slice bytes)
     return put_masked(&s->in, bytes);
 }
 
-static int64_t split_read(void *state, uint8_t *to, size_t size)
+static int64_t split_read(void *state, struct slice *input, uint8_t *to, size_t size)
 {
     struct state *s = state;
+    if (!split_take(s, *input))
+        return -ENOMEM;
+    input->size = 0;
     size_t left = s->in.size - s->in_done;
     size = size < SPLIT_FILTER_BYTES ? size : SPLIT_FILTER_BYTES;
     size = size < left ? size : left;

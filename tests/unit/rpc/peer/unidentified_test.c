@@ -284,9 +284,10 @@ static uint64_t manual_now_us(struct io *io)
     return clock_us;
 }
 
-static int64_t slow_read(void *state, uint8_t *to, size_t size)
+static int64_t slow_read(void *state, struct slice *input, uint8_t *to, size_t size)
 {
     (void)state, (void)size;
+    input->size = 0;
     *to = 0;
     clock_us += 2 * PEER_DECRYPT_BURST_US;
     reads++;

@@ -18,6 +18,8 @@ static uint64_t paused_us;
 static struct wire_filter *filter;
 static uint64_t pump_us;
 static uint32_t pumps;
+static uint64_t waiting_bytes; /* output that the session has queued */
+static uint32_t out_growths;
 static uint32_t open_calls; /* each takes a millisecond to close */
 static uint8_t flood[FLOOD_BYTES] = "GET ";
 static const struct budget_identity ann = { BUDGET_USER, 1, { (const uint8_t *)"ann", 3 } };
@@ -56,7 +58,12 @@ static bool on_pump(struct conn *c)
 {
     pumps++;
     handler_us += pump_us;
-    return c != NULL;
+    for (; waiting_bytes > 0 && !conn_out_is_full(c); waiting_bytes -= FLOOD_BYTES) {
+        size_t capacity = c->out.capacity;
+        memcpy(conn_out_reserve(c, FLOOD_BYTES, waiting_bytes), flood, FLOOD_BYTES);
+        out_growths += capacity > 0 && c->out.capacity != capacity;
+    }
+    return true;
 }
 
 static uint64_t on_time(struct conn *c, uint64_t now_ms)
@@ -196,9 +203,10 @@ Test(conn_input, a_process_pause_causes_no_long_backoff)
     cr_assert_eq(backoff_ms_after("GET ?"), 100);
 }
 
-static int64_t slow_read(void *state, uint8_t *to, size_t size)
+static int64_t slow_read(void *state, struct slice *input, uint8_t *to, size_t size)
 {
     (void)state, (void)size;
+    input->size = 0;
     *to = 0;
     handler_us += CONN_ANONYMOUS_US;
     return 0;
@@ -387,4 +395,17 @@ Test(conn_input, a_flood_from_a_shared_address_blocks_it_only_until_the_evicted_
     turn(0);
     cr_assert_eq(counters.evicted, 2);
     cr_assert_eq(conns.all.prev, &login->link, "the newest connection is not the victim");
+}
+
+Test(conn_input, the_output_buffer_grows_in_one_step_and_only_as_far_as_one_send)
+{
+    budget_set_limit(&conns.budget, BUDGET_RESPONSE_BYTES,
+                     (struct budget_limit){ .max = 64 << 20 });
+    send_on(fake_net_connect(&net), slice_of_text("PUT "));
+    waiting_bytes = 1000 * FLOOD_BYTES;
+    conn_set_flush(&conns);
+    const struct conn *c = LIST_ENTRY(conns.all.next, struct conn, link);
+    cr_assert_geq(c->out.size, CONN_OUT_BYTES);
+    cr_assert_leq(c->out.capacity, CONN_OUT_BYTES_MAX);
+    cr_assert_eq(out_growths, 1);
 }

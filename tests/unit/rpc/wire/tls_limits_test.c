@@ -184,7 +184,7 @@ static int64_t receive(size_t withheld)
     uint8_t plain[16];
     forward(withheld);
     is_counting = true;
-    int64_t got = ops->read(state, plain, sizeof plain);
+    int64_t got = ops->read(state, &(struct slice){ 0 }, plain, sizeof plain);
     is_counting = false;
     return got;
 }

@@ -301,7 +301,7 @@ Test(tls, key_updates_of_a_client_that_does_not_read_take_no_memory, .timeout = 
         cr_assert_eq(SSL_key_update(client, SSL_KEY_UPDATE_REQUESTED), 1);
         cr_assert_eq(SSL_do_handshake(client), 1);
         cr_assert(forward(ops, state, SSL_get_wbio(client)));
-        got = ops->read(state, plain, sizeof plain);
+        got = ops->read(state, &(struct slice){ 0 }, plain, sizeof plain);
     }
     struct buffer out = buffer_growable(BUFFER_UNCAPPED);
     cr_assert(ops->drain(state, &out));
