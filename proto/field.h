@@ -82,13 +82,19 @@ static inline size_t field_kv_size(const Mvccpb__KeyValue *kv)
            field_number_size((uint64_t)kv->lease);
 }
 
-static inline uint8_t *field_kv_put(uint8_t *to, int field, const Mvccpb__KeyValue *kv)
+/* Writes everything that precedes the value's field. */
+static inline uint8_t *field_kv_head_put(uint8_t *to, int field, const Mvccpb__KeyValue *kv)
 {
     to = field_length_put(to, field, field_kv_size(kv));
     to = field_bytes_put(to, KV_KEY, kv->key);
     to = field_number_put(to, KV_CREATE, (uint64_t)kv->create_revision);
     to = field_number_put(to, KV_MOD, (uint64_t)kv->mod_revision);
-    to = field_number_put(to, KV_VERSION, (uint64_t)kv->version);
+    return field_number_put(to, KV_VERSION, (uint64_t)kv->version);
+}
+
+static inline uint8_t *field_kv_put(uint8_t *to, int field, const Mvccpb__KeyValue *kv)
+{
+    to = field_kv_head_put(to, field, kv);
     to = field_bytes_put(to, KV_VALUE, kv->value);
     return field_number_put(to, KV_LEASE, (uint64_t)kv->lease);
 }

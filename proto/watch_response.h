@@ -12,6 +12,12 @@
 size_t watch_event_size(const Mvccpb__Event *event);
 size_t watch_event_pack(const Mvccpb__Event *event, uint8_t *to);
 
+/* Like watch_event_pack, but leaves gaps for the values of kv and prev_kv, and returns their
+ * offsets. An empty or absent value has an empty gap. */
+enum { WATCH_EVENT_VALUES = 2 };
+void watch_event_pack_around(const Mvccpb__Event *event, uint8_t *to,
+                             size_t ret_offsets[WATCH_EVENT_VALUES]);
+
 /* A response's preamble: header, watch_id and fragment. Other fields are ignored. Both functions
  * return the size. */
 size_t watch_preamble_size(const Etcdserverpb__WatchResponse *response);

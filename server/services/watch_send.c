@@ -31,6 +31,8 @@ static void fragment_at(const struct watch_response *b, size_t first, struct fra
 
 static uint8_t *event_put(uint8_t *to, const struct hub_event *event)
 {
+    if (event->bytes.size >= HUB_LARGE_EVENT_BYTES)
+        return hub_event_copy(to, event);
     memcpy(to, event->bytes.data, event->bytes.size);
     return to + event->bytes.size;
 }

@@ -9,6 +9,7 @@ void watch_batch_init(struct watch_batch *b, const struct watch_batch_options *o
     *b = (struct watch_batch){ .options = *options };
     arena_init(&b->events, options->memory_max);
     arena_init(&b->scratch, options->memory_max);
+    arena_init(&b->prev_scratch, options->memory_max);
     arena_init(&b->pause_keys, options->memory_max);
 }
 
@@ -16,6 +17,7 @@ void watch_batch_done(struct watch_batch *b)
 {
     arena_done(&b->events);
     arena_done(&b->scratch);
+    arena_done(&b->prev_scratch);
     arena_done(&b->pause_keys);
 }
 
@@ -42,7 +44,83 @@ static void step_take(struct watch_batch *b, size_t bytes)
     b->steps_left -= steps < b->steps_left ? steps : b->steps_left;
 }
 
+/* ---- large events ---- */
+
+/* Its bytes have space for the borrowed values too, so that detaching cannot fail. */
+struct large_event {
+    struct hub_event event; /* must be first */
+    struct large_event *next;
+    size_t offsets[WATCH_EVENT_VALUES];
+    struct slice borrowed[WATCH_EVENT_VALUES]; /* empty: the value is in `bytes` */
+    uint8_t bytes[];
+};
+
+static void gap_fill(struct large_event *e, size_t i)
+{
+    slice_copy(e->bytes + e->offsets[i], e->borrowed[i]);
+    e->borrowed[i].size = 0;
+}
+
+static struct hub_event *large_encode(struct watch_batch *b, const Mvccpb__Event *event,
+                                      size_t size)
+{
+    struct large_event *e = arena_alloc(&b->events, sizeof *e + size);
+    if (!e)
+        return NULL;
+    e->event = (struct hub_event){ event->kv->mod_revision, slice_of(e->bytes, size) };
+    watch_event_pack_around(event, e->bytes, e->offsets);
+    e->borrowed[0] = slice_of_pb(event->kv->value);
+    e->borrowed[1] = event->prev_kv ? slice_of_pb(event->prev_kv->value) : slice_of(NULL, 0);
+    /* A value that needed its arena, for example to be decompressed, is not in the view. */
+    const struct arena *arenas[WATCH_EVENT_VALUES] = { &b->scratch, &b->prev_scratch };
+    for (size_t i = 0; i < WATCH_EVENT_VALUES; i++) {
+        if (e->borrowed[i].size > b->options.borrowed_bytes_max - b->borrowed_bytes ||
+            arenas[i]->used_bytes > 0)
+            gap_fill(e, i);
+        b->borrowed_bytes += e->borrowed[i].size;
+    }
+    if (e->borrowed[0].size + e->borrowed[1].size > 0) {
+        e->next = b->large;
+        b->large = e;
+    }
+    return &e->event;
+}
+
+void watch_batch_detach(struct watch_batch *b)
+{
+    for (; b->large; b->large = b->large->next) {
+        for (size_t i = 0; i < WATCH_EVENT_VALUES; i++)
+            gap_fill(b->large, i);
+    }
+}
+
+uint8_t *hub_event_copy(uint8_t *to, const struct hub_event *event)
+{
+    struct slice bytes = event->bytes;
+    size_t at = 0;
+    for (size_t i = 0; bytes.size >= HUB_LARGE_EVENT_BYTES && i < WATCH_EVENT_VALUES; i++) {
+        const struct large_event *e = (const struct large_event *)event;
+        memcpy(to + at, bytes.data + at, e->offsets[i] - at);
+        slice_copy(to + e->offsets[i], e->borrowed[i]);
+        at = e->offsets[i] + e->borrowed[i].size;
+    }
+    memcpy(to + at, bytes.data + at, bytes.size - at);
+    return to + bytes.size;
+}
+
 /* ---- encoding events ---- */
+
+static struct hub_event *small_encode(struct watch_batch *b, const Mvccpb__Event *event,
+                                      size_t size)
+{
+    struct hub_event *encoded = arena_alloc(&b->events, sizeof *encoded + size);
+    if (!encoded)
+        return NULL;
+    uint8_t *bytes = (uint8_t *)(encoded + 1);
+    watch_event_pack(event, bytes);
+    *encoded = (struct hub_event){ b->record.mod.main, slice_of(bytes, size) };
+    return encoded;
+}
 
 static Mvccpb__KeyValue key_value(const struct kv_record *record)
 {
@@ -68,12 +146,10 @@ static struct hub_event *event_encode(struct watch_batch *b, const Mvccpb__KeyVa
     event.kv = &kv;
     event.prev_kv = (Mvccpb__KeyValue *)prev;
     size_t size = watch_event_size(&event);
-    struct hub_event *encoded = arena_alloc(&b->events, sizeof *encoded + size);
+    struct hub_event *encoded = size < HUB_LARGE_EVENT_BYTES ? small_encode(b, &event, size)
+                                                             : large_encode(b, &event, size);
     if (!encoded)
         return NULL;
-    uint8_t *bytes = (uint8_t *)(encoded + 1);
-    watch_event_pack(&event, bytes);
-    *encoded = (struct hub_event){ record->mod.main, slice_of(bytes, size) };
     b->bytes += size;
     step_take(b, size);
     return encoded;
@@ -87,12 +163,15 @@ static struct hub_event *event_with_prev(struct watch_batch *b)
     struct kv_record record;
     bool found = false;
     if (!is_new && before >= b->compact_revision)
-        b->kv_err =
-            kv_view_get(b->changes.view, b->record.key, before, true, &b->scratch, &record, &found);
-    if (!found)
-        return event_encode(b, NULL);
-    Mvccpb__KeyValue prev = key_value(&record);
-    return event_encode(b, &prev);
+        b->kv_err = kv_view_get(b->changes.view, b->record.key, before, true, &b->prev_scratch,
+                                &record, &found);
+    Mvccpb__KeyValue prev;
+    if (found)
+        prev = key_value(&record);
+    struct hub_event *event = event_encode(b, found ? &prev : NULL);
+    if (b->prev_scratch.used_bytes > 0)
+        arena_reset(&b->prev_scratch);
+    return event;
 }
 
 /* Each event is encoded once for all ranges that want it in the same form. */
@@ -253,6 +332,8 @@ void hub_range_clear(struct hub_range *range)
 void watch_batch_end(struct watch_batch *b)
 {
     b->found = NULL;
+    b->large = NULL;
+    b->borrowed_bytes = 0;
     arena_reset(&b->events);
     arena_reset(&b->pause_keys);
     arena_reset(&b->scratch);

@@ -1,7 +1,8 @@
 /* batch.h: the events of a span of revisions, each encoded once and assigned to the ranges that
  * match it.
  *
- * Owner:    the caller. The view stays open from watch_batch_begin to watch_batch_end.
+ * Owner:    the caller. The view stays open while the batch is filled. With borrowed_bytes_max, its
+ *           events also need the view, until watch_batch_detach.
  * Thread:   one at a time; call begin on the event loop. The index may change between calls to
  *           fill, as long as the ranges already found remain.
  * Bounds:   past records_max, bytes_max or range_bytes_max, a batch ends after the current
@@ -23,10 +24,17 @@ enum hub_kind {
     HUB_PREV_KV = 4, /* include each key's state before the change */
 };
 
+/* An event of this size may borrow its values from the view, which saves one copy of them. */
+enum { HUB_LARGE_EVENT_BYTES = 4096 };
+
 struct hub_event {
     int64_t revision;
-    struct slice bytes; /* as packed by watch_event_pack */
+    /* As packed by watch_event_pack. A large event has gaps: read it with hub_event_copy. */
+    struct slice bytes;
 };
+
+/* Writes the event's bytes.size bytes, and returns their end. */
+uint8_t *hub_event_copy(uint8_t *to, const struct hub_event *event);
 
 /* A range, and the events that a batch found for it, in revision order. */
 struct hub_range {
@@ -44,9 +52,10 @@ struct watch_batch_options {
     /* Pairs of a change and a range that contains its key, even if the range filters it out. Each
      * takes up to 32 bytes. A batch that matches only one range has no such limit. */
     uint64_t matches_max;
-    size_t bytes_max;                                /* of events */
-    size_t range_bytes_max;                          /* of the events of one range */
-    size_t memory_max;                               /* of events and the data stored with them */
+    size_t bytes_max;          /* of events */
+    size_t range_bytes_max;    /* of the events of one range */
+    size_t memory_max;         /* of events and the data stored with them */
+    size_t borrowed_bytes_max; /* of values; bounds the time of watch_batch_detach */
     void (*on_first_event)(struct hub_range *range); /* optional; on a range's first event */
 };
 
@@ -67,6 +76,8 @@ struct watch_batch {
     struct hub_range *found;
     enum kv_err kv_err;
     struct arena events;
+    struct large_event *large; /* the list of events that have gaps */
+    size_t borrowed_bytes;
     /* Running totals. */
     uint64_t records;
     uint64_t matches;
@@ -75,6 +86,7 @@ struct watch_batch {
     uint64_t steps_left; /* in this call of watch_batch_fill */
     /* The change being matched, and its events, which are encoded when a range first needs them. */
     struct arena scratch;
+    struct arena prev_scratch;
     struct kv_record record;
     struct hub_event *plain;
     struct hub_event *with_prev;
@@ -101,6 +113,9 @@ enum watch_batch_result watch_batch_fill(struct watch_batch *b, uint64_t steps);
  * caller must clear the range before then. */
 struct hub_range *watch_batch_take(struct watch_batch *b);
 void hub_range_clear(struct hub_range *range);
+
+/* Copies the borrowed values into their events, which then no longer need the view. */
+void watch_batch_detach(struct watch_batch *b);
 
 void watch_batch_end(struct watch_batch *b);
 

@@ -222,11 +222,18 @@ static bool live_group_end(struct hub *hub, struct hub_slice *slice)
     return hub_slice_charge(slice, steps);
 }
 
-/* The events are copies, so only the search needs the view. */
-static void live_match_end(struct hub_live *live, enum hub_live_phase next)
+static void live_view_close(struct hub_live *live)
 {
     kv_view_close(live->view);
     live->view = NULL;
+}
+
+/* Delivery needs the view only for borrowed values. It never waits for a client, so no client can
+ * keep the view open. */
+static void live_match_end(struct hub_live *live, enum hub_live_phase next)
+{
+    if (next != HUB_LIVE_DELIVERING || live->batch.borrowed_bytes == 0)
+        live_view_close(live);
     live->phase = next;
 }
 
@@ -234,6 +241,8 @@ static void live_end(struct hub *hub, int64_t revision)
 {
     reclaim_arena_if_large(hub->options.io, &hub->live.batch.events);
     watch_batch_end(&hub->live.batch);
+    if (hub->live.view)
+        live_view_close(&hub->live);
     hub->live.phase = HUB_LIVE_IDLE;
     hub->revision = revision;
 }
@@ -376,6 +385,7 @@ struct hub *hub_open(const struct hub_options *options)
                                            .bytes_max = LIVE_BYTES_MAX,
                                            .range_bytes_max = LIVE_BYTES_MAX,
                                            .memory_max = options->memory_max / HUB_ALLOWANCE_PARTS,
+                                           .borrowed_bytes_max = LIVE_BYTES_MAX,
                                            .on_first_event = on_first_event });
     list_init(&hub->live_groups);
     list_init(&hub->near);
@@ -439,6 +449,10 @@ void hub_remove(struct hub *hub, struct watcher *w)
     /* At shutdown, nothing else would close the view. */
     if (hub->live_count == 0 && hub->live.phase == HUB_LIVE_MATCHING)
         live_match_end(&hub->live, HUB_LIVE_FALLING_BACK);
+    if (hub->live_count == 0 && hub->live.view) {
+        watch_batch_detach(&hub->live.batch); /* a partial response may still need its events */
+        live_view_close(&hub->live);
+    }
 }
 
 void hub_resume(struct hub *hub, struct hub_client *client)

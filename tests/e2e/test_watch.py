@@ -204,6 +204,18 @@ def test_many_watches_on_a_stream(client, stream, prefix):
         assert ids[response.watch_id] == response.events[0].kv.key == key
 
 
+def test_large_values_reach_every_watch(client, stream, prefix):
+    """The events borrow their values, and delivering them takes several turns."""
+    ids = {stream.create(key=prefix, prev_kv=True).watch_id for _ in range(50)}
+    previous = b""
+    for value in b"abc" * 20_000, b"", bytes(range(256)) * 300, b"small":
+        client.put(prefix, value)
+        responses = [stream.next() for _ in ids]
+        assert {r.watch_id for r in responses} == ids
+        assert {(r.events[0].kv.value, r.events[0].prev_kv.value) for r in responses} == {(value, previous)}
+        previous = value
+
+
 def test_large_transaction_in_fragments(client, stream, prefix):
     """A fragment is about as large as the request limit. Without fragmentation, one response has it all."""
     whole = stream.create(key=prefix, range_end=prefix_end(prefix), prev_kv=True,

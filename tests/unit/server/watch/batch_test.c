@@ -1,6 +1,8 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "proto/pb_arena.h"
+#include "proto/watch_response.h"
 #include "server/watch/batch.h"
 #include "tests/support/machine_rig.h"
 
@@ -159,4 +161,80 @@ Test(watch_batch, a_single_range_gets_any_number_of_events)
     begin(1, 0, 1);
     fills_until_done();
     cr_assert_eq(ranges[0].event_count, PUTS);
+}
+
+/* ---- large values ---- */
+
+enum { LARGE_BYTES = 2 * HUB_LARGE_EVENT_BYTES, VERSIONS = 3 };
+
+/* Version 0 is the value from setup. */
+static const char *value_of(int version)
+{
+    static char values[VERSIONS][LARGE_BYTES + 1];
+    return version == 0 ? "v" : memset(values[version - 1], 'a' + version, LARGE_BYTES);
+}
+
+/* Puts each version of "b" and then deletes it. The flushed versions are stored compressed. */
+static void fill_large(int flushed, size_t borrowed_bytes_max)
+{
+    kv_view_close(view);
+    for (int version = 1; version <= VERSIONS + 1; version++) {
+        make_txn *txn = make_txn_empty(&rig.arena);
+        make_then(&rig.arena, txn,
+                  version <= VERSIONS ? make_op_put(&rig.arena, "b", value_of(version))
+                                      : make_op_delete(&rig.arena, "b", "c"));
+        bool succeeded;
+        cr_assert_eq(machine_rig_txn(&rig, txn, &succeeded), ETCD_OK);
+        if (version == flushed)
+            machine_rig_flush(&rig);
+    }
+    cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
+    begin(1, HUB_PREV_KV, UINT64_MAX);
+    batch.options.borrowed_bytes_max = borrowed_bytes_max;
+    watch_batch_begin(&batch, &ranges_index, view, 3, 3 + VERSIONS, 0);
+    fills_until_done();
+    cr_assert_eq(ranges[0].event_count, VERSIONS + 1);
+}
+
+static void expect_version(int i, struct slice packed)
+{
+    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)pb_arena_unpack(
+        &rig.arena, &etcdserverpb__watch_response__descriptor, packed);
+    cr_assert(r && r->n_events == 1);
+    const char *value = i < VERSIONS ? value_of(i + 1) : "";
+    cr_assert(slice_equal(slice_of_pb(r->events[0]->kv->value), slice_of_text(value)));
+    cr_assert(slice_equal(slice_of_pb(r->events[0]->prev_kv->value), slice_of_text(value_of(i))));
+}
+
+static void expect_copies(void)
+{
+    for (int i = 0; i <= VERSIONS; i++) {
+        uint8_t to[3 * LARGE_BYTES];
+        expect_version(i, slice_of(to, (size_t)(hub_event_copy(to, ranges[0].events[i]) - to)));
+    }
+}
+
+Test(watch_batch, large_values_are_borrowed_until_the_batch_is_detached)
+{
+    fill_large(0, SIZE_MAX);
+    cr_assert_eq(batch.borrowed_bytes / LARGE_BYTES, 2 * VERSIONS);
+    expect_copies();
+    watch_batch_detach(&batch);
+    for (int i = 0; i <= VERSIONS; i++)
+        expect_version(i, ranges[0].events[i]->bytes);
+    expect_copies();
+}
+
+Test(watch_batch, decompressed_values_are_not_borrowed)
+{
+    fill_large(VERSIONS - 1, SIZE_MAX);
+    cr_assert_eq(batch.borrowed_bytes / LARGE_BYTES, 2);
+    expect_copies();
+}
+
+Test(watch_batch, borrowing_has_a_limit)
+{
+    fill_large(0, LARGE_BYTES);
+    cr_assert_eq(batch.borrowed_bytes, LARGE_BYTES);
+    expect_copies();
 }
