@@ -43,6 +43,7 @@ struct daemon_sizes {
     uint32_t lease_checkpoint_ms;
     uint32_t journal_segment_count_max;
     uint64_t journal_segment_bytes; /* minimum; larger if --max-request-bytes needs it */
+    uint64_t sweep_bytes_max;
     uint64_t memtable_bytes_max;
     uint64_t unflushed_bytes_max;
     struct keyspace_slices slices;

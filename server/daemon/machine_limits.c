@@ -50,6 +50,7 @@ static void shrink(struct daemon_sizes *sizes, uint64_t limit)
     sizes->responses_bytes_max = min_u64(sizes->responses_bytes_max, responses_bytes);
     if (limit / MEMTABLE_SHARE < sizes->memtable_bytes_max)
         sizes->memtable_bytes_max = limit / MEMTABLE_SHARE;
+    sizes->sweep_bytes_max = min_u64(sizes->sweep_bytes_max, limit / MEMTABLE_SHARE);
     /* A member that catches up fills its window of entries, and applies all of them. */
     if (limit / MEMTABLE_SHARE < sizes->unflushed_bytes_max)
         sizes->unflushed_bytes_max = limit / MEMTABLE_SHARE;

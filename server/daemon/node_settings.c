@@ -46,6 +46,7 @@ struct node_options node_settings_of(const struct daemon_options *d)
         .store_dirty_bytes_max = sizes->store_dirty_bytes_max,
         .compact_rows_max = sizes->compact_rows_max,
         .compress_bytes_max = sizes->compress_bytes_max,
+        .sweep_bytes_max = sizes->sweep_bytes_max,
         .memtable_bytes_max = sizes->memtable_bytes_max,
         .unflushed_bytes_max = sizes->unflushed_bytes_max,
         .slices = sizes->slices,

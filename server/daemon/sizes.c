@@ -23,6 +23,7 @@ struct daemon_sizes daemon_sizes_default(void)
         .lease_checkpoint_ms = 5 * 60 * 1000,
         .journal_segment_count_max = 12,
         .journal_segment_bytes = 16 << 20,
+        .sweep_bytes_max = 128 << 20, /* a million changes */
         .memtable_bytes_max = 32 << 20,
         .unflushed_bytes_max = 64 << 20,
         .slices = KEYSPACE_SLICES_DEFAULT,

@@ -306,6 +306,8 @@ static const struct metric metrics[] = {
     { "etcd_debugging_mvcc_current_revision", GAUGE, AT(revision), "Current revision." },
     { "etcd_debugging_mvcc_compact_revision", GAUGE, AT(compact_revision),
       "Revision of the last compaction." },
+    { "holdfast_compaction_backlog_revisions", GAUGE, AT(node.compaction_backlog),
+      "Compacted revisions whose superseded versions are still in the store." },
     { "etcd_network_client_grpc_received_bytes_total", COUNTER, AT(grpc.connections.received_bytes),
       "Bytes received from clients." },
     { "etcd_network_client_grpc_sent_bytes_total", COUNTER, AT(grpc.connections.sent_bytes),

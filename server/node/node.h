@@ -87,6 +87,7 @@ struct node_options {
     uint64_t store_dirty_bytes_max; /* limit per flush transaction */
     uint32_t compact_rows_max;      /* rows that one flush scans for compaction */
     uint32_t compress_bytes_max;    /* of the writes that wait to be compressed */
+    uint64_t sweep_bytes_max;       /* memory for compaction */
     uint64_t memtable_bytes_max;    /* size that triggers a flush */
     uint64_t unflushed_bytes_max;   /* the same for applied entries, which may be larger */
     struct keyspace_slices slices;
@@ -388,7 +389,8 @@ struct node_counters {
     uint64_t flushes;
     uint64_t journal_writes;
     uint64_t journal_written_bytes;
-    uint64_t journal_segments; /* in use, of journal_segment_count_max */
+    uint64_t compaction_backlog; /* revisions that are compacted, but not yet removed */
+    uint64_t journal_segments;   /* in use, of journal_segment_count_max */
     uint64_t requests_refused;
     uint64_t requests_timed_out; /* writes and reads */
     uint64_t reads_timed_out;

@@ -188,6 +188,8 @@ struct node_counters node_counters(const struct node *node)
     struct journal_usage journal = journal_usage(node->journal);
     counters.journal_writes = journal.write_count;
     counters.journal_written_bytes = journal.written_bytes;
+    counters.compaction_backlog = (uint64_t)(machine_state(node->machine)->compact_revision -
+                                             store_published(node->store)->compacted_revision);
     counters.journal_segments = journal.segments_in_use;
     counters.commit_times = *store_commit_times(node->store);
     counters.store_is_damaged = node_is_damaged(node);

@@ -8,6 +8,10 @@
  * many changes and then remove the superseded rows in tree order, writing each page about once.
  * Each flush resumes the sweep where the previous one stopped.
  *
+ * While compaction is pending, each flush incurs a debt of somewhat more than it adds, which the
+ * sweeps repay as they advance. The caller normally pays it between flushes, and paces its writers
+ * by it. If it does not, the flushes pay, so that garbage cannot grow without bound.
+ *
  * A sweep lives only in memory. After a crash, or when a snapshot starts (pin.c), it restarts at
  * the published compacted revision. For that to work, rows must be removed in this order:
  *   1. Superseded versions are removed from the rev tree, oldest first. The changes themselves
@@ -18,15 +22,17 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "storage/store/write.h"
 #include "storage/tree/key.h"
 #include "storage/tree/rev.h"
 
 enum {
-    /* A sweep finishes within this many flushes, if each uses its full row budget. */
-    FLUSHES_PER_SWEEP = 16,
-    SWEEP_CHANGES_MAX = 128 << 10,
-    SWEEP_KEY_BYTES_MAX = 16 << 20,         /* plus one key */
+    SWEEP_BYTES_DEFAULT = 16 << 20,
+    CHANGE_BYTES = 128, /* half is for its key */
+    KEY_BYTES_MIN = 1 << 20,
+    DEBT_PERCENT = 125,
+    PACK_REMOVALS_MAX = 1024,
     ROW_BYTES = 4 * KEY_TREE_SEGMENT_BYTES, /* key bytes that count as an extra row */
     ARENA_BYTES_MAX = 3 * REV_TREE_RECORD_BYTES_MAX,
 };
@@ -39,6 +45,9 @@ struct change {
 
 enum phase { PHASE_COLLECT, PHASE_FIND, PHASE_REMOVE, PHASE_PRUNE, PHASE_COUNT };
 
+/* The percentage of a sweep that is done when each phase begins. Only the last two write. */
+static const uint64_t percent_before[PHASE_COUNT + 1] = { 0, 4, 10, 72, 100 };
+
 struct store_sweep {
     enum phase phase;
     size_t at;                      /* the phase's next item */
@@ -49,8 +58,12 @@ struct store_sweep {
     struct kv_revision *superseded; /* sorted, once all are found */
     size_t change_count;
     size_t superseded_count;
-    size_t count_max;  /* capacity of each array */
-    size_t item_bytes; /* size of the key in the last step */
+    size_t count_max; /* capacity of each array */
+    size_t key_bytes_max;
+    size_t packed_count; /* of the superseded versions, reported to repack.c */
+    uint64_t weight;     /* of the changes */
+    uint64_t repaid;     /* the part of it that has been deducted from the debt */
+    size_t item_bytes;   /* size of the key in the last step */
     struct arena keys;
     struct arena record; /* holds one record at a time */
 };
@@ -67,28 +80,33 @@ void store_sweep_drop(struct store *s)
     s->sweep = NULL;
 }
 
-static enum store_err sweep_begin(const struct store_writer *w, uint64_t rows_max)
+static int64_t target_of(const struct store_flush *flush)
+{
+    return flush->state.compact_revision - flush->deferred_revisions;
+}
+
+static enum store_err sweep_begin(const struct store_writer *w, const struct store_flush *flush)
 {
     struct store_sweep *sweep = calloc(1, sizeof *sweep);
     if (sweep == NULL)
         return STORE_E_NOMEM;
     w->store->sweep = sweep;
-    uint64_t rows = rows_max / PHASE_COUNT + 1;
-    bool is_small = rows < SWEEP_CHANGES_MAX / FLUSHES_PER_SWEEP;
-    sweep->count_max = is_small ? rows * FLUSHES_PER_SWEEP : SWEEP_CHANGES_MAX;
+    uint64_t bytes = flush->sweep_bytes_max ? flush->sweep_bytes_max : SWEEP_BYTES_DEFAULT;
+    sweep->count_max = bytes / CHANGE_BYTES + 1;
+    sweep->key_bytes_max = max_u64(bytes / 2, KEY_BYTES_MIN); /* plus one key */
     sweep->next.main = sweep->collected_to = w->publish.compacted_revision;
-    sweep->compact_revision = w->publish.compact_revision;
-    arena_init(&sweep->keys, SWEEP_KEY_BYTES_MAX + REV_TREE_RECORD_BYTES_MAX);
+    sweep->compact_revision = target_of(flush);
+    arena_init(&sweep->keys, sweep->key_bytes_max + REV_TREE_RECORD_BYTES_MAX);
     arena_init(&sweep->record, ARENA_BYTES_MAX);
-    sweep->changes = calloc(sweep->count_max, sizeof *sweep->changes);
-    sweep->superseded = calloc(sweep->count_max, sizeof *sweep->superseded);
+    sweep->changes = malloc(sweep->count_max * sizeof *sweep->changes);
+    sweep->superseded = malloc(sweep->count_max * sizeof *sweep->superseded);
     return sweep->changes != NULL && sweep->superseded != NULL ? STORE_OK : STORE_E_NOMEM;
 }
 
 static int64_t compact_end(const struct store_writer *w)
 {
     const struct store *s = w->store;
-    int64_t end = s->sweep != NULL ? s->sweep->compact_revision : w->publish.compact_revision;
+    int64_t end = s->sweep != NULL ? s->sweep->compact_revision : INT64_MAX;
     return s->compact_limit < end ? s->compact_limit : end;
 }
 
@@ -122,7 +140,7 @@ static enum store_err collect(struct store_writer *w, struct store_sweep *sweep,
     if (complete > sweep->collected_to)
         sweep->collected_to = complete;
     bool is_full =
-        sweep->change_count == sweep->count_max || sweep->keys.total_bytes > SWEEP_KEY_BYTES_MAX;
+        sweep->change_count == sweep->count_max || sweep->keys.total_bytes > sweep->key_bytes_max;
     *ret_ended = is_last || is_full;
     if (*ret_ended) {
         qsort(sweep->changes, sweep->change_count, sizeof *sweep->changes, change_order);
@@ -130,6 +148,7 @@ static enum store_err collect(struct store_writer *w, struct store_sweep *sweep,
     }
     struct change *change = &sweep->changes[sweep->change_count++];
     sweep->item_bytes = record.key.size;
+    sweep->weight += store_record_weight(&record);
     *change = (struct change){ .mod = record.mod, .tombstone = record.tombstone };
     sweep->next = (struct kv_revision){ .main = record.mod.main, .sub = record.mod.sub + 1 };
     return arena_copy(&sweep->keys, record.key, &change->key) ? STORE_OK : STORE_E_NOMEM;
@@ -193,10 +212,16 @@ static enum store_err remove_next(struct store_writer *w, struct store_sweep *sw
         return STORE_OK;
     MDB_dbi tree = w->store->trees.rev;
     enum store_err err = rev_tree_remove(w->txn, tree, sweep->superseded[sweep->at++]);
-    if (err != STORE_OK)
-        return err;
     store_repack_on_removed(w->store, 2); /* its row in the key tree follows */
-    return store_writer_reserve(w, removal_cost(w, tree, sweep->superseded_count));
+    size_t count = sweep->at - sweep->packed_count;
+    uint64_t count_max =
+        min_u64(w->store->dirty_bytes_max / w->store->page_bytes / 2, PACK_REMOVALS_MAX);
+    if (err == STORE_OK && (count == count_max || sweep->at == sweep->superseded_count)) {
+        err = store_repack_between(w, sweep->superseded + sweep->packed_count, count);
+        sweep->packed_count = sweep->at;
+    }
+    return err == STORE_OK ? store_writer_reserve(w, removal_cost(w, tree, sweep->superseded_count))
+                           : err;
 }
 
 struct pruning {
@@ -249,7 +274,23 @@ static void next_sweep(struct store_writer *w, struct store_sweep *sweep)
     }
     sweep->change_count = 0;
     sweep->superseded_count = 0;
+    sweep->packed_count = 0;
+    sweep->weight = 0;
+    sweep->repaid = 0;
     arena_reset(&sweep->keys);
+}
+
+static void debt_repay(struct store *s, struct store_sweep *sweep)
+{
+    enum phase phase = sweep->phase;
+    size_t count = phase == PHASE_REMOVE ? sweep->superseded_count : sweep->change_count;
+    uint64_t done = sweep->weight * percent_before[phase + 1] / 100;
+    if (phase != PHASE_COLLECT && count > 0) {
+        uint64_t share = done - sweep->weight * percent_before[phase] / 100;
+        done -= share / count * (count - sweep->at);
+    }
+    s->next_debt -= min_u64(s->next_debt, done - sweep->repaid);
+    sweep->repaid = done;
 }
 
 static enum store_err sweep_step(struct store_writer *w, struct store_sweep *sweep)
@@ -264,6 +305,7 @@ static enum store_err sweep_step(struct store_writer *w, struct store_sweep *swe
     bool ended = false;
     sweep->item_bytes = 0;
     enum store_err err = phases[sweep->phase](w, sweep, &ended);
+    debt_repay(w->store, sweep);
     if (err != STORE_OK || !ended)
         return err;
     sweep->at = 0;
@@ -276,19 +318,21 @@ static enum store_err sweep_step(struct store_writer *w, struct store_sweep *swe
 enum store_err store_compact(struct store_writer *w, struct store_flush *flush)
 {
     struct store *s = w->store;
-    uint64_t rows_max = flush->compact_rows_max;
-    uint64_t rows_min =
-        1 + (flush->memtable != NULL ? PHASE_COUNT * memtable_count(flush->memtable) : 0);
+    uint64_t debt_max = max_u64(s->next_debt, flush->debt_max);
+    s->next_debt += w->added_weight * DEBT_PERCENT / 100;
+    if (s->compact_limit > target_of(flush))
+        s->compact_limit = target_of(flush);
     ASSERT(w->publish.compacted_revision <= w->publish.compact_revision);
     flush->compaction_pending = false;
     if (s->sweep != NULL && is_past_end(w, s->sweep))
         store_sweep_drop(s); /* a snapshot has started, and needs some of these rows */
     for (uint64_t rows = 0; w->publish.compacted_revision < compact_end(w); rows++) {
         flush->compaction_pending =
-            rows >= rows_max || (rows >= rows_min && store_cleanup_is_overdue(w));
+            s->next_debt <= debt_max &&
+            (rows >= flush->compact_rows_max || (rows > 0 && store_cleanup_is_overdue(w)));
         if (flush->compaction_pending)
             return STORE_OK;
-        enum store_err err = s->sweep != NULL ? STORE_OK : sweep_begin(w, rows_max);
+        enum store_err err = s->sweep != NULL ? STORE_OK : sweep_begin(w, flush);
         if (err == STORE_OK)
             err = sweep_step(w, s->sweep);
         if (err != STORE_OK)
@@ -297,5 +341,6 @@ enum store_err store_compact(struct store_writer *w, struct store_flush *flush)
             rows += s->sweep->item_bytes / ROW_BYTES;
     }
     store_sweep_drop(s);
+    s->next_debt = 0;
     return STORE_OK;
 }

@@ -98,6 +98,7 @@ static enum store_err revs_write(struct store_writer *w, const struct memtable *
     while ((node = memtable_next_inserted(memtable, node)) != NULL) {
         struct kv_record record = memtable_record(node);
         record.compressed = memtable_compressed(node);
+        w->added_weight += store_record_weight(&record);
         enum store_err err = store_rev_write(w, &record);
         if (err != STORE_OK)
             return err;
@@ -175,14 +176,14 @@ static uint64_t tables_clean_max(const struct store_flush *flush)
     return row_count(flush->memtable) + (more < INT64_MAX ? more : INT64_MAX);
 }
 
-/* Waits for compaction, which would make the same leaves sparse again. */
+/* A reclaim waits for compaction, which would make the same leaves sparse again. */
 static enum store_err cleanup(struct store_writer *w, struct store_flush *flush)
 {
     struct store *s = w->store;
     if (flush->reclaim && !s->is_reclaiming)
         store_repack_all(s);
     s->is_reclaiming = flush->reclaim_pending = flush->reclaim;
-    if (flush->compaction_pending)
+    if (flush->reclaim && flush->compaction_pending)
         return STORE_OK;
     w->cleanup_end_us = s->io->ops->now_us(s->io) + STORE_CLEANUP_US;
     enum store_err err = store_repack(w, flush->compact_rows_max);
@@ -298,6 +299,11 @@ bool store_wants_cleanup(const struct store *s)
     return !s->is_append_only && (s->has_cleanup || reclaim_is_due(s));
 }
 
+uint64_t store_compaction_debt(const struct store *s)
+{
+    return s->debt;
+}
+
 void store_set_append_only(struct store *s)
 {
     s->is_append_only = true;
@@ -317,6 +323,7 @@ static void flush_done(struct io_job *job)
     if (flush->err == STORE_OK) {
         s->published = s->next;
         s->usage = s->next_usage;
+        s->debt = s->next_debt;
         s->commit_times = s->next_commit_times;
         cleanup_schedule(s, flush);
     }
@@ -347,6 +354,11 @@ void store_flush_pressure(struct store *s, uint32_t permille)
 uint32_t store_flush_progress(const struct store *s)
 {
     return atomic_load_explicit(&s->pace.done, memory_order_relaxed);
+}
+
+uint32_t store_flush_activity(const struct store *s)
+{
+    return store_flush_progress(s) + atomic_load_explicit(&s->pace.activity, memory_order_relaxed);
 }
 
 void store_flush_begin(struct store *s, struct store_flush *flush)

@@ -3,7 +3,8 @@
 #include <errno.h>
 #include <fcntl.h>
 
-enum { STEP_BYTES = 256 << 10 };
+/* A network volume takes about as long for any write as for WRITE_BYTES_MIN of a large one. */
+enum { STEP_BYTES = 256 << 10, WRITE_BYTES_MIN = 32 << 10 };
 
 /* LMDB writes pages in ascending order. */
 static _Thread_local struct {
@@ -38,7 +39,7 @@ bool lmdb_write_step(int fd, off_t offset, size_t size)
 {
     if (steps.bytes == 0 || offset < steps.from)
         steps.from = offset;
-    steps.bytes += size;
+    steps.bytes += size > WRITE_BYTES_MIN ? size : WRITE_BYTES_MIN;
     if (steps.bytes < STEP_BYTES)
         return true;
     steps.bytes = 0;

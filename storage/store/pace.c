@@ -1,5 +1,7 @@
 #include "storage/store/pace.h"
 
+#include "base/number.h"
+
 enum {
     PAUSE_WORK = 200, /* work between pauses: tens of microseconds */
     PAUSE_US = 1000,
@@ -12,6 +14,7 @@ void store_pace_begin(struct store_pace *p, uint64_t row_work)
     p->work = 0;
     p->pause_at = PAUSE_WORK;
     p->writes = 0;
+    p->row_total = row_work;
     p->total = row_work == 0 ? 0 : row_work + p->prev_writes * STORE_PACE_WRITE;
     if (row_work == 0)
         atomic_store_explicit(&p->done, PERMILLE, memory_order_relaxed);
@@ -40,7 +43,9 @@ void store_pace_work(struct store_pace *p, struct io *io, uint32_t work)
         return;
     p->pause_at = p->work + PAUSE_WORK;
     uint64_t done = work_done(p);
-    atomic_store_explicit(&p->done, (uint32_t)(done * PERMILLE / p->total), memory_order_relaxed);
+    uint64_t row_work = min_u64(p->work - p->writes * STORE_PACE_WRITE, p->row_total);
+    atomic_store_explicit(&p->done, (uint32_t)(row_work * PERMILLE / p->row_total),
+                          memory_order_relaxed);
     uint32_t pressure = atomic_load_explicit(&p->pressure, memory_order_relaxed);
     if (done * FILL_TARGET <= p->total * pressure)
         return;
@@ -52,5 +57,6 @@ void store_pace_work(struct store_pace *p, struct io *io, uint32_t work)
 void store_pace_write(struct store_pace *p, struct io *io)
 {
     p->writes++;
+    atomic_fetch_add_explicit(&p->activity, 1, memory_order_relaxed);
     store_pace_work(p, io, STORE_PACE_WRITE);
 }

@@ -8,9 +8,11 @@
  *
  * To keep a steady pace, the flush must know how much work is left. It counts work in units of
  * about a quarter microsecond of CPU time. The number of disk writes is not known in advance,
- * and is assumed to be the same as in the previous flush.
+ * and is assumed to be the same as in the previous flush. That guess can be far off, so the
+ * progress that is reported to the loop counts only the rows. Their writes follow closely, because
+ * transactions are small.
  *
- * Thread: the loop sets `pressure` and reads `done`; the job calls all functions. */
+ * Thread: the loop sets `pressure` and reads `done` and `activity`; the job calls all functions. */
 #ifndef STORAGE_STORE_PACE_H
 #define STORAGE_STORE_PACE_H
 
@@ -30,7 +32,9 @@ enum {
 
 struct store_pace {
     _Atomic uint32_t pressure; /* permille; no pauses from STORE_PACE_URGENT up */
-    _Atomic uint32_t done;     /* permille of the flush's work; 0 before it starts */
+    _Atomic uint32_t done;     /* permille of row_total; 0 before the flush starts */
+    _Atomic uint32_t activity; /* changes with each disk write */
+    uint64_t row_total;        /* work other than disk writes */
     uint64_t work;             /* done so far */
     uint64_t total;            /* expected total work; 0: never pause */
     uint64_t pause_at;         /* pause when `work` reaches this */

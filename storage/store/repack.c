@@ -3,6 +3,7 @@
  * to that debt, so a pass completes before more than a small share of the rows has gone, and a
  * store without deletions is never scanned. The position lives only in memory. */
 #include "storage/store/write.h"
+#include "storage/tree/rev.h"
 
 enum {
     ROWS_PER_REMOVAL = 8,
@@ -33,6 +34,33 @@ static struct tree tree_at(const struct store *s, uint32_t position)
 void store_repack_on_removed(struct store *s, uint64_t row_count)
 {
     s->repack.rows_owed += row_count * ROWS_PER_REMOVAL;
+}
+
+/* With a removal for every page that is left, most leaves are dirty already. Packing them now
+ * spares the pass a second write, and frees whole runs of pages, which later transactions fill with
+ * few disk operations. Overflow pages are not dirty, so ranges of those are left alone. */
+enum store_err store_repack_between(struct store_writer *w, const struct kv_revision *removed,
+                                    size_t count)
+{
+    struct store *s = w->store;
+    struct pack_key from;
+    struct pack_key until;
+    struct pack_range range;
+    MDB_cursor *cursor;
+    rev_tree_row_key(removed[0], &from);
+    rev_tree_row_key(removed[count - 1], &until);
+    int rc = mdb_cursor_open(w->txn, s->trees.rev, &cursor);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    enum store_err err = pack_measure(cursor, NULL, s->page_bytes, &from, &until, count, &range);
+    bool packs = err == STORE_OK && range.packed_pages > 1 && range.packed_pages < count &&
+                 range.row_count >= 2 * range.packed_pages;
+    if (packs)
+        err = pack_rewrite(cursor, w->txn, s->page_bytes, &range);
+    mdb_cursor_close(cursor);
+    return err == STORE_OK && packs
+               ? store_writer_reserve(w, range.packed_pages * s->page_bytes / 2)
+               : err;
 }
 
 void store_repack_all(struct store *s)
@@ -77,7 +105,7 @@ static enum store_err step(struct store_writer *w, MDB_txn *reader, uint64_t *co
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     enum store_err err =
-        pack_measure(cursor, s->map, s->page_bytes, &r->next,
+        pack_measure(cursor, s->map, s->page_bytes, &r->next, NULL,
                      pages_max < RANGE_PAGES_MAX ? pages_max : RANGE_PAGES_MAX, &range);
     /* The range's first and last leaves are shared, so one page is no gain. */
     if (err == STORE_OK &&
@@ -94,7 +122,7 @@ static enum store_err step(struct store_writer *w, MDB_txn *reader, uint64_t *co
     return err;
 }
 
-/* Rows are copied straight from a read transaction, which stays valid because no row changes. */
+/* Pages are counted in a read transaction, which stays valid because no row changes. */
 enum store_err store_repack(struct store_writer *w, uint64_t cost_max)
 {
     struct store *s = w->store;

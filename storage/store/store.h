@@ -105,6 +105,11 @@ struct store_flush {
     bool ends_spill;
     uint64_t log_keep_index; /* entries from this index on are kept */
     uint64_t compact_rows_max;
+    int64_t deferred_revisions; /* compaction stops this far short of state.compact_revision */
+    uint64_t sweep_bytes_max;   /* memory for compaction; 0: 16 MiB */
+    /* The flush compacts beyond compact_rows_max rather than raise store_compaction_debt above
+     * this. */
+    uint64_t debt_max;
     /* Afterwards, repack all trees and return the free pages to the filesystem. The store sets this
      * itself until that is complete, and after STORE_SPARSE_US. */
     bool reclaim;
@@ -132,9 +137,16 @@ void store_flush_pressure(struct store *s, uint32_t permille);
 /* Returns the progress of the running flush, in permille. Event loop only. */
 uint32_t store_flush_progress(const struct store *s);
 
+/* Returns a number that changes whenever the running flush advances, even within a commit. */
+uint32_t store_flush_activity(const struct store *s);
+
 /* Returns whether a flush would remove more superseded versions: compaction has not reached
  * compact_revision, and no outgoing snapshot holds it back. Event loop only. */
 bool store_may_compact(const struct store *s, int64_t compact_revision);
+
+/* Returns how much compaction is needed to stay ahead of the flushes so far, in units of about a
+ * byte of records. It is 0 unless the last flush has left some pending. Event loop only. */
+uint64_t store_compaction_debt(const struct store *s);
 
 /* Returns whether the scrub or an outgoing snapshot has met damage, or a reader has reported some.
  * The store keeps working, and the scrub fails from then on. Any thread. */

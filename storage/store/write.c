@@ -27,6 +27,7 @@ enum store_err store_writer_begin(struct store_writer *w, struct store *s)
     w->store = s;
     w->txn = NULL;
     w->publish = s->published;
+    w->added_weight = 0;
     if (s->cipher != NULL)
         cipher_new_nonce(s->cipher);
     return store_writer_renew(w);

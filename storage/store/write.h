@@ -61,6 +61,7 @@ struct store {
     struct histogram commit_times;
     uint64_t reclaim_us; /* when free pages are reclaimed unless they are reused; 0: too few */
     bool has_cleanup;    /* the last flush has left repacking or reclaiming unfinished */
+    uint64_t debt;       /* see store_compaction_debt */
     struct list pins;    /* list of store_pin */
     uint32_t pin_count;
     int64_t read_floor;      /* see store_pin_reads */
@@ -82,6 +83,7 @@ struct store {
     bool lacks_holes;      /* the file system has refused to punch one */
     struct store_state next;
     struct store_usage next_usage;
+    uint64_t next_debt;
     struct histogram next_commit_times;
 };
 
@@ -91,6 +93,7 @@ struct store_writer {
     struct store_state publish;  /* the state in the next commit's meta row */
     uint64_t dirty_bytes;        /* of the open transaction, estimated */
     struct key_tree_writer keys; /* in the open transaction */
+    uint64_t added_weight;       /* of the records written so far (store_record_weight) */
     uint64_t cleanup_end_us;     /* deadline for compaction and repacking */
 };
 
@@ -226,10 +229,16 @@ int64_t store_pins_limit(struct store *s);
 /* Returns the corresponding limit for system table rows, as a log index. */
 int64_t store_tables_limit(const struct store *s);
 
-/* Removes the versions superseded by revisions up to w->publish.compact_revision, but not past the
- * store's compact_limit. Visits at most compact_rows_max rows, where a long key counts as several.
- * Stops at the deadline, unless it would then be slower than the writes. Sets compaction_pending if
- * work remains for the next flush. */
+/* Estimates the work of writing a record, or of removing the one that it supersedes, in bytes. */
+static inline uint64_t store_record_weight(const struct kv_record *record)
+{
+    enum { ROW_WEIGHT = 512 };
+    return ROW_WEIGHT + record->key.size + record->value_bytes;
+}
+
+/* Removes one slice of the versions that `flush` allows to be compacted, but not past the store's
+ * compact_limit. A slice ends at the deadline or after compact_rows_max rows, where a long key
+ * counts as several, unless the debt is too high. Sets compaction_pending if work remains. */
 enum store_err store_compact(struct store_writer *w, struct store_flush *flush) MUST_USE;
 
 /* Discards the state of a compaction in progress, so that the next one starts over. */
@@ -238,6 +247,11 @@ void store_sweep_drop(struct store *s);
 /* ---- repacking ---- */
 
 void store_repack_on_removed(struct store *s, uint64_t row_count);
+
+/* Packs the rev tree between records that were just removed, if that is cheap. There is at least
+ * one, and they ascend. May dirty up to `count` pages of the open transaction. */
+enum store_err store_repack_between(struct store_writer *w, const struct kv_revision *removed,
+                                    size_t count) MUST_USE;
 
 /* Begins a complete pass. */
 void store_repack_all(struct store *s);

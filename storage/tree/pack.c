@@ -11,8 +11,11 @@
  * spacer, leaves are less full, and nothing else changes. */
 #include "storage/tree/pack.h"
 
+#include <errno.h>
 #include <stdbool.h>
 #include <string.h>
+
+#include "base/arena.h"
 
 /* LMDB's page layout. */
 enum { PAGE_HEADER_BYTES = 16, NODE_HEADER_BYTES = 10, PAGE_NUMBER_BYTES = 8 };
@@ -75,11 +78,17 @@ static int row_seek(MDB_cursor *reader, const struct pack_key *from, MDB_val *re
     return rc;
 }
 
+static bool has_reached(MDB_cursor *reader, const MDB_val *key, const struct pack_key *until)
+{
+    MDB_val end = val_of(until);
+    return mdb_cmp(mdb_cursor_txn(reader), mdb_cursor_dbi(reader), key, &end) >= 0;
+}
+
 /* Keys point into their leaf. The map is only aligned to the kernel's pages, which may be smaller
  * than the file's, so positions count from the start of the map. */
 enum store_err pack_measure(MDB_cursor *reader, const void *map, size_t page_bytes,
-                            const struct pack_key *from, uint64_t pages_max,
-                            struct pack_range *ret_range)
+                            const struct pack_key *from, const struct pack_key *until,
+                            uint64_t pages_max, struct pack_range *ret_range)
 {
     MDB_val key;
     MDB_val row;
@@ -91,7 +100,7 @@ enum store_err pack_measure(MDB_cursor *reader, const void *map, size_t page_byt
         key_copy(&ret_range->first, &key);
     for (; rc == MDB_SUCCESS; rc = row_next(reader, &key, &row)) {
         uintptr_t page = ((uintptr_t)key.mv_data - (uintptr_t)map) / page_bytes;
-        if (ret_range->packed_pages >= pages_max) {
+        if (ret_range->packed_pages >= pages_max || (until && has_reached(reader, &key, until))) {
             key_copy(&ret_range->next, &key);
             break;
         }
@@ -107,6 +116,8 @@ enum store_err pack_measure(MDB_cursor *reader, const void *map, size_t page_byt
 }
 
 /* ---- rewriting ---- */
+
+enum { COPY_BYTES_MAX = 256 << 20 }; /* only a damaged row size reaches this */
 
 /* What is known about the leaf that receives the next row. */
 enum leaf_state {
@@ -250,24 +261,34 @@ static void row_append(struct packer *p, MDB_val key, MDB_val row)
     p->previous_row = row;
 }
 
-static void range_each(struct packer *p, MDB_cursor *reader, const struct pack_range *range,
-                       void (*fn)(struct packer *p, MDB_val key, MDB_val row))
+struct row_copy {
+    MDB_val key;
+    MDB_val row;
+};
+
+static bool val_copy(struct arena *arena, MDB_val from, MDB_val *ret_copy)
+{
+    struct slice copy;
+    if (!arena_copy(arena, slice_of(from.mv_data, from.mv_size), &copy))
+        return false;
+    *ret_copy = (MDB_val){ .mv_size = copy.size, .mv_data = (void *)copy.data };
+    return true;
+}
+
+static int range_copy(MDB_cursor *reader, const struct pack_range *range, struct arena *arena,
+                      struct row_copy *ret_rows)
 {
     MDB_val key = val_of(&range->first);
     MDB_val row;
-    for (uint64_t i = 0; i < range->row_count && p->rc == MDB_SUCCESS; i++) {
-        p->rc =
+    for (uint64_t i = 0; i < range->row_count; i++) {
+        int rc =
             i == 0 ? mdb_cursor_get(reader, &key, &row, MDB_SET_KEY) : row_next(reader, &key, &row);
-        if (p->rc == MDB_SUCCESS)
-            fn(p, key, row);
+        if (rc != MDB_SUCCESS)
+            return rc;
+        if (!val_copy(arena, key, &ret_rows[i].key) || !val_copy(arena, row, &ret_rows[i].row))
+            return ENOMEM;
     }
-}
-
-static void row_remove(struct packer *p, MDB_val key, MDB_val row)
-{
-    (void)row;
-    row_delete(p, key);
-    p->previous = key;
+    return MDB_SUCCESS;
 }
 
 /* A damaged key near the range can misdirect the insertions, which would put intact rows on the
@@ -297,12 +318,21 @@ enum store_err pack_rewrite(MDB_cursor *reader, MDB_txn *txn, size_t page_bytes,
                             const struct pack_range *range)
 {
     struct packer p = { .txn = txn, .dbi = mdb_cursor_dbi(reader), .page_bytes = page_bytes };
-    range_each(&p, reader, range, row_remove);
+    struct arena arena;
+    arena_init(&arena, COPY_BYTES_MAX);
+    struct row_copy *rows = arena_zalloc(&arena, range->row_count * sizeof *rows);
+    p.rc = rows ? range_copy(reader, range, &arena, rows) : ENOMEM;
+    for (uint64_t i = 0; i < range->row_count && p.rc == MDB_SUCCESS; i++) {
+        p.previous = rows[i].key;
+        row_delete(&p, p.previous);
+    }
     if (p.rc == MDB_SUCCESS && key_between(&p, p.previous, val_of(&range->next), &p.wedge[0]) &&
         !key_between(&p, val_of(&p.wedge[0]), val_of(&range->next), &p.wedge[1]))
         p.wedge[0].size = 0;
     wedge_put(&p, &p.wedge[1]);
-    range_each(&p, reader, range, row_append);
+    for (uint64_t i = 0; i < range->row_count && p.rc == MDB_SUCCESS; i++)
+        row_append(&p, rows[i].key, rows[i].row);
+    arena_done(&arena);
     spacer_delete(&p);
     row_delete(&p, val_of(&p.wedge[1]));
     if (p.rc == MDB_SUCCESS)

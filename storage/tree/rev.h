@@ -81,6 +81,11 @@ enum store_err rev_tree_next_key(MDB_txn *txn, MDB_dbi dbi, struct kv_revision m
 enum store_err rev_tree_count_rows(MDB_txn *txn, MDB_dbi dbi, struct kv_revision first,
                                    struct kv_revision last, uint64_t *ret_count) MUST_USE;
 
+struct pack_key;
+
+/* Returns the LMDB key of the record's first row. */
+void rev_tree_row_key(struct kv_revision mod, struct pack_key *ret_key);
+
 /* Removes all chunks of the record at mod, if it exists. */
 enum store_err rev_tree_remove(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod) MUST_USE;
 

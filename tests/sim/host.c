@@ -291,6 +291,7 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .window_bytes_keep = keep,
         .store_dirty_bytes_max = h->dirty_bytes_max ? h->dirty_bytes_max : dirty,
         .compact_rows_max = h->compact_rows_max ? h->compact_rows_max : (uint32_t)rows,
+        .sweep_bytes_max = 512 * (h->compact_rows_max ? h->compact_rows_max : rows),
         .compress_bytes_max = h->compress_bytes_max,
         .connections_max = 1024,
         .peer_unidentified_max = PEER_UNIDENTIFIED_MIN,
@@ -313,7 +314,8 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
                                 : is_slow               ? (uint32_t)chunk
                                                         : 16 << 10,
         .journal_segment_count_max = 8,
-        .journal_segment_bytes = 256 << 10,
+        .journal_segment_bytes =
+            h->sim->options.segment_bytes ? h->sim->options.segment_bytes : 256 << 10,
         .memtable_bytes_max = h->memtable_bytes_max ? h->memtable_bytes_max : memtable,
         .unflushed_bytes_max = daemon_sizes_default().unflushed_bytes_max,
         .map_bytes = MAP_BYTES,

@@ -589,7 +589,7 @@ static void open_sim(struct run *r)
         .clock_drift_ppm = o->profile->drift_ppm,
         .may_archive = true,
         .scrubs = true,
-        .segment_bytes = MAJORITY_SEGMENT_BYTES,
+        .segment_bytes = o->checks_majority ? MAJORITY_SEGMENT_BYTES : 0,
         .uses_defaults = o->checks_majority,
         .has_witness = o->profile->has_witness,
         .is_traced = o->is_traced,

@@ -318,11 +318,12 @@ static int64_t overwrite(struct scenario_run *s, uint32_t leader, bool expects_a
     return revision;
 }
 
-/* Each compaction takes dozens of flushes. They may wait for the archive only until the next
- * compaction is requested, or the stores would grow for as long as the writes continue. */
+/* Each compaction takes dozens of jobs. They must not wait for the archive, or the stores would
+ * grow for as long as the writes continue, and so they must not flush anything. */
 static void test_compaction_keeps_up(struct scenario_run *s)
 {
     enum { COMPACTIONS = 3 };
+    s->sim->options.segment_bytes = 4 << 20; /* a journal that is half full forces a flush */
     for (uint32_t i = 0; i < node_count(s); i++) {
         scenario_host(s, i)->compact_rows_max = 20;
         scenario_host(s, i)->memtable_bytes_max = 1 << 20; /* a full one would end the wait */
@@ -332,7 +333,7 @@ static void test_compaction_keeps_up(struct scenario_run *s)
     int64_t revision = overwrite(s, leader, false);
     for (int round = 0; round < COMPACTIONS; round++) {
         scenario_await(s, scenario_begin_compact(s, leader, revision, false));
-        int64_t next = overwrite(s, leader, round == 0);
+        int64_t next = overwrite(s, leader, true);
         for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++)
             scenario_expect(s, published(s, i)->compacted_revision >= previous,
                             "node %u has compacted only up to revision %lld of %lld", i,

@@ -114,6 +114,8 @@ static struct scenario_op *range_overtake(struct scenario_run *s, bool compacts_
 
 static void test_range_compacted(struct scenario_run *s)
 {
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scenario_host(s, i)->memtable_bytes_max = 4 << 20; /* or compaction would be deferred */
     range_fill(s);
     range_expect_whole(s, range_overtake(s, false));
     range_expect_whole(s, range_overtake(s, true));
@@ -259,7 +261,38 @@ static void test_disarm(struct scenario_run *s)
     scenario_put(s, 0, "k", "v");
 }
 
+/* The writers could fill a memtable many times over while compaction removes as many rows. */
+static void test_compaction_under_load(struct scenario_run *s)
+{
+    enum { NODES = 3, ROUNDS = 80, WRITERS = 200, BACKLOG_MAX = 4000 };
+    for (uint32_t i = 0; i < NODES; i++) {
+        scenario_host(s, i)->compact_rows_max = 20;
+        scenario_host(s, i)->memtable_bytes_max = 32 << 10;
+    }
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    for (int round = 0; round < ROUNDS && !scenario_has_failed(s); round++) {
+        struct scenario_op *ops[WRITERS];
+        for (int i = 0; i < WRITERS; i++) {
+            char key[KEY_BYTES];
+            snprintf(key, sizeof key, "k%04d", i);
+            ops[i] = scenario_begin_put(s, leader, key, "value");
+        }
+        for (int i = 0; i < WRITERS; i++)
+            scenario_expect(s, scenario_await(s, ops[i])->is_ok, "a paced write has failed");
+        scenario_await(
+            s, scenario_begin_compact(s, leader, scenario_await(s, ops[0])->revision, false));
+        for (uint32_t i = 0; i < NODES && !scenario_has_failed(s); i++) {
+            uint64_t backlog = node_counters(sim_host_node(scenario_host(s, i))).compaction_backlog;
+            scenario_expect(s, backlog < BACKLOG_MAX,
+                            "node %u has yet to remove %" PRIu64 " revisions", i, backlog);
+        }
+    }
+}
+
 const struct scenario scenarios_of_storage[] = {
+    { "compaction-under-load", "the backlog of compaction stays bounded under saturating writes",
+      test_compaction_under_load, .nodes = 3 },
     { "range-compacted", "a streamed range survives a compaction", test_range_compacted,
       .nodes = 3 },
     { "range-changed", "a streamed range that changes is never completed", test_range_changed,

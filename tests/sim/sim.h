@@ -70,7 +70,7 @@ struct sim_options {
     bool has_witness;         /* all nodes have --witness */
     bool scrubs;              /* every few seconds */
     bool uses_defaults;       /* use the default sizes, and no disk encryption */
-    uint32_t segment_bytes;   /* of the journal, with uses_defaults; 0: the default */
+    uint32_t segment_bytes;   /* of the journal; 0: the default */
 };
 
 struct sim_check;

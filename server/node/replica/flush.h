@@ -15,8 +15,8 @@ void node_flush_for_space(struct node *node);
 /* Updates the urgency of the running flush. */
 void node_flush_pace(struct node *node);
 
-/* Returns how many entries the leader may propose without exhausting memory before the running
- * flush ends, or UINT64_MAX if no flush is running. */
+/* Returns how many entries the leader may propose without exhausting memory before the next
+ * flush can begin, or UINT64_MAX if it could begin now. */
 uint64_t node_flush_capacity(const struct node *node);
 
 /* Returns for how long the flush has made no progress if that capacity is 0, and otherwise 0. */

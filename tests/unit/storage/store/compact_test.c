@@ -7,6 +7,7 @@
 static struct store_rig rig;
 static struct store_model model;
 static struct memtable *memtable;
+static uint64_t debt_max = UINT64_MAX;
 
 static void setup(void)
 {
@@ -32,6 +33,8 @@ static bool flush(int64_t compact_revision, uint64_t rows_max)
     f.state.revision = model.revision;
     f.state.compact_revision = compact_revision;
     f.compact_rows_max = rows_max;
+    f.sweep_bytes_max = rows_max == UINT64_MAX ? 0 : (rows_max / 4 + 1) * 2048;
+    f.debt_max = debt_max;
     cr_assert_eq(store_rig_flush(&rig, &f), STORE_OK);
     memtable_unref(memtable);
     memtable = memtable_new(hash_seed_fixed(1));
@@ -71,10 +74,41 @@ Test(store_compact, a_slow_compaction_yields_to_the_next_flush_but_keeps_up_with
     compact(0);
     int64_t revision = model.revision;
     rig.io.tick_us = 10000;
+    debt_max = 0;
     cr_assert(flush(revision, UINT64_MAX));
     for (int i = 0; i < 1000; i++)
         store_model_change(&model, memtable);
     compact(revision);
+}
+
+Test(store_compact, keeps_up_with_flushes_that_exceed_its_slice)
+{
+    enum { CHANGES = 300 };
+    debt_max = 0;
+    for (int round = 0; round < 10; round++) {
+        int64_t revision = model.revision;
+        for (int i = 0; i < CHANGES; i++)
+            store_model_change(&model, memtable);
+        flush(revision, 4);
+        cr_assert_leq(revision - store_published(rig.store)->compacted_revision, CHANGES);
+    }
+}
+
+Test(store_compact, leaves_deferred_revisions_and_reports_its_debt)
+{
+    for (int i = 0; i < 300; i++)
+        store_model_change(&model, memtable);
+    struct store_flush f = store_rig_flush_of(&rig, memtable, NULL, 0);
+    f.state.revision = f.state.compact_revision = model.revision;
+    f.deferred_revisions = 100;
+    f.compact_rows_max = 20;
+    f.debt_max = UINT64_MAX;
+    for (uint64_t debt = UINT64_MAX; debt > 0; debt = store_compaction_debt(rig.store)) {
+        cr_assert_eq(store_rig_flush(&rig, &f), STORE_OK);
+        cr_assert_lt(store_compaction_debt(rig.store), debt);
+        f.memtable = NULL;
+    }
+    cr_assert_eq(store_published(rig.store)->compacted_revision, model.revision - 100);
 }
 
 Test(store_compact, matches_the_model)

@@ -48,6 +48,18 @@ Test(lmdb_write, data_written_in_steps_reads_back)
     close(fd);
 }
 
+Test(lmdb_write, a_step_has_few_scattered_pages)
+{
+    int fd = file_new();
+    int steps = 0;
+    lmdb_write_steps_begin(on_step, &steps);
+    for (int i = 0; i < 64; i++)
+        cr_assert(lmdb_write_step(fd, (off_t)i * CHUNK_BYTES, 4096));
+    lmdb_write_steps_end();
+    cr_assert_eq(steps, 8);
+    close(fd);
+}
+
 Test(lmdb_write, tolerates_files_without_range_sync)
 {
     int fds[2];

@@ -100,7 +100,7 @@ Test(store_pace, expects_as_many_steps_as_the_previous_flush)
     store_pace_end(&p);
     store_pace_begin(&p, (uint64_t)ROWS * ROW);
     pauses_of(&p, ROWS);
-    cr_assert_eq(atomic_load(&p.done), 500);
+    cr_assert_eq(atomic_load(&p.done), 1000, "the loop is told only of the rows");
     pressure_set(&p, 480);
     cr_assert_eq(pauses_of_steps(&p, 2), 0, "on schedule");
     pressure_set(&p, 400);

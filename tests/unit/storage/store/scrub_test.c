@@ -21,6 +21,8 @@ static void change(void)
     flush.state.revision = model.revision;
     flush.state.compact_revision = model.revision - 8;
     flush.compact_rows_max = 50;
+    flush.sweep_bytes_max = 26 << 10;
+    flush.debt_max = UINT64_MAX;
     cr_assert_eq(store_rig_flush(&rig, &flush), STORE_OK);
     memtable_unref(memtable);
 }
