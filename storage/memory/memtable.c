@@ -185,7 +185,7 @@ static struct memtable_node *node_new(struct memtable *m, const struct kv_record
 {
     struct memtable_node *node = node_alloc(m, record->key.size, height);
     struct slice compressed = record->compressed;
-    size_t size = compressed.size + (record->value.data ? record->value.size : 0);
+    size_t size = compressed.size + record->value.size;
     uint8_t *value = size > 0 ? chunks_alloc(&m->values, size) : NULL;
     if (!node || (size > 0 && !value))
         return NULL;

@@ -39,8 +39,8 @@ struct memtable *memtable_new_pooled(struct hash_seed seed, struct chunk_pool *p
 struct memtable *memtable_ref(struct memtable *m);
 void memtable_unref(struct memtable *m); /* accepts NULL */
 
-/* Copies the record. Revisions must ascend, and a revision may change a key only once. If
- * value.data is NULL, only the size is stored and returned. Returns false if out of memory. */
+/* Copies the record. Revisions must ascend, and a revision may change a key only once. Returns
+ * false if out of memory. */
 bool memtable_insert(struct memtable *m, const struct kv_record *record) MUST_USE;
 
 /* Inserts a change to a table row (storage/tree/table.h). Rows go into a nested memtable that is
