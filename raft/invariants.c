@@ -11,7 +11,8 @@ static void check_cursors(const struct raft_log *log)
     ASSERT(log->flushed <= log->durable); /* I3 */
     ASSERT(log->commit <= log->last.index);
     ASSERT(log->durable <= log->last.index);
-    ASSERT(log->last.index + 1 - log->first <= log->capacity);
+    ASSERT(log->last.index + 1 - log->first <= log->slot_count);
+    ASSERT(log->slot_count <= log->capacity);
 }
 
 static void check_window(const struct raft *r)

@@ -79,13 +79,27 @@ void raft_log_evict(struct raft_log *log)
 
 /* ---- updates ---- */
 
+/* In a ring of twice the size, an entry's slot is either its old one or that slot's copy. */
+static void make_slot(struct raft_log *log)
+{
+    size_t count = log->slot_count;
+    if (count == log->capacity) {
+        evict_first(log);
+        return;
+    }
+    memcpy(log->entries + count, log->entries, count * sizeof *log->entries);
+    memcpy(log->persist_seqs + count, log->persist_seqs, count * sizeof *log->persist_seqs);
+    memcpy(log->end_offsets + count, log->end_offsets, count * sizeof *log->end_offsets);
+    log->slot_count *= 2;
+}
+
 void raft_log_append(struct raft_log *log, const struct raft_entry *entry, uint64_t persist_seq)
 {
     ASSERT(entry->pos.index == log->last.index + 1);
     ASSERT(entry->pos.term >= log->last.term);
     ASSERT(has_slot(log));
-    if (log->last.index + 1 - log->first == log->capacity)
-        evict_first(log);
+    if (log->last.index + 1 - log->first == log->slot_count)
+        make_slot(log);
     if (log->run_count == 0 || entry->pos.term != log->last.term)
         raft_log_add_run(log, (struct raft_term_start){ entry->pos.term, entry->pos.index });
     uint32_t slot = raft_log_slot(log, entry->pos.index);

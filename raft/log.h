@@ -14,13 +14,15 @@
 #include "raft/types.h"
 
 struct raft_log {
-    /* The window: parallel ring buffers with a power-of-two capacity, addressed by log index. */
+    /* The window: parallel ring buffers, addressed by log index. They double within their arrays
+     * when they are full, so memory that a member has never needed stays untouched. */
     struct raft_entry *entries;
     uint64_t *persist_seqs; /* of the ready that emitted the entry; non-decreasing */
     uint64_t *end_offsets;  /* cumulative size, including this entry */
-    uint32_t capacity;
-    uint64_t bytes_max;  /* limit for the entries after `flushed` */
-    uint64_t bytes_keep; /* flushed entries beyond this are evicted, a few per step */
+    uint32_t slot_count;    /* of the rings; a power of two */
+    uint32_t capacity;      /* of the arrays; likewise */
+    uint64_t bytes_max;     /* limit for the entries after `flushed` */
+    uint64_t bytes_keep;    /* flushed entries beyond this are evicted, a few per step */
 
     struct raft_pos start; /* committed; nothing before it is known */
     uint64_t first;        /* first index in the window; last.index + 1 when it is empty */
@@ -43,7 +45,7 @@ enum { RAFT_LOG_RUNS_SPARE = 1024 }; /* for terms that have left the window */
 
 static inline uint32_t raft_log_slot(const struct raft_log *log, uint64_t index)
 {
-    return (uint32_t)(index & (log->capacity - 1));
+    return (uint32_t)(index & (log->slot_count - 1));
 }
 
 static inline bool raft_log_has(const struct raft_log *log, uint64_t index)

@@ -1,4 +1,5 @@
 /* Initializes a core in the caller's memory, from its options and persisted state. */
+#include "base/number.h"
 #include "raft/raft_internal.h"
 
 /* ---- options ---- */
@@ -34,7 +35,7 @@ static bool are_options_valid(const struct raft_options *o)
 
 /* The offset of each array from the start of the core, in bytes. */
 struct layout {
-    size_t entries, persist_seqs, end_offsets, runs, inflights, reads, messages, results;
+    size_t inflights, reads, messages, results, entries, persist_seqs, end_offsets, runs;
     size_t size;
 };
 
@@ -54,15 +55,15 @@ static struct layout layout_of(const struct raft_options *o)
 {
     struct layout l = { .size = sizeof(struct raft) };
     size_t entries = o->window_entries_max;
-    l.entries = place(&l.size, entries, sizeof(struct raft_entry));
-    l.persist_seqs = place(&l.size, entries, sizeof(uint64_t));
-    l.end_offsets = place(&l.size, entries, sizeof(uint64_t));
-    l.runs = place(&l.size, runs_capacity(o), sizeof(struct raft_term_start));
     l.inflights =
         place(&l.size, RAFT_MEMBERS_MAX * (size_t)o->inflight_max, sizeof(struct raft_inflight));
     l.reads = place(&l.size, RAFT_READS_WAITING_MAX, sizeof(struct raft_read));
     l.messages = place(&l.size, RAFT_MESSAGES_MAX, sizeof(struct raft_msg));
     l.results = place(&l.size, RAFT_READS_WAITING_MAX + 1, sizeof(struct raft_read_result));
+    l.entries = place(&l.size, entries, sizeof(struct raft_entry));
+    l.persist_seqs = place(&l.size, entries, sizeof(uint64_t));
+    l.end_offsets = place(&l.size, entries, sizeof(uint64_t));
+    l.runs = place(&l.size, runs_capacity(o), sizeof(struct raft_term_start));
     return l;
 }
 
@@ -75,7 +76,7 @@ static struct raft *lay_out(void *memory, const struct raft_options *options)
 {
     struct layout l = layout_of(options);
     uint8_t *base = memory;
-    memset(base, 0, l.size);
+    memset(base, 0, l.entries); /* the log touches only what it needs */
     struct raft *r = memory;
     r->options = *options;
     r->log.entries = (void *)(base + l.entries);
@@ -134,8 +135,10 @@ static bool is_start_valid(const struct raft_start *start)
 
 static void open_log(struct raft *r, const struct raft_start *start)
 {
+    enum { SLOTS_MIN = 16 };
     struct raft_log *log = &r->log;
     log->capacity = r->options.window_entries_max;
+    log->slot_count = (uint32_t)min_u64(log->capacity, max_u64(log->capacity / 64, SLOTS_MIN));
     log->bytes_max = r->options.window_bytes_max;
     log->bytes_keep = r->options.window_bytes_keep;
     log->runs_capacity = runs_capacity(&r->options);

@@ -24,6 +24,7 @@ struct raft;
 
 /* The limit on pending reads at one node, both local and forwarded. Further reads are refused. */
 enum { RAFT_READS_WAITING_MAX = 1024 };
+enum { RAFT_UNCOMMITTED_ENTRIES_MAX = 1 << 17 }; /* proposals beyond this must wait */
 
 /* A candidate waits this many election timeouts for the witness's vote, and up to the maximum
  * while too few members respond to do without it. */

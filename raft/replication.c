@@ -37,7 +37,8 @@ static bool fits(uint64_t used, uint64_t more, uint64_t max, uint32_t count)
 bool raft_has_capacity(const struct raft *r, uint32_t count, uint64_t bytes)
 {
     const struct raft_log *log = &r->log;
-    if (log->last.index - log->commit + count > log->capacity / 2 ||
+    uint64_t entries_max = min_u64(log->capacity / 2, RAFT_UNCOMMITTED_ENTRIES_MAX);
+    if (log->last.index - log->commit + count > entries_max ||
         log->last.index - log->flushed + count > log->capacity)
         return false;
     uint64_t uncommitted = raft_log_bytes(log, log->commit, log->last.index);

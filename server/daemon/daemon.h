@@ -45,6 +45,7 @@ struct daemon_sizes {
     uint64_t journal_segment_bytes; /* minimum; larger if --max-request-bytes needs it */
     uint64_t sweep_bytes_max;
     uint64_t memtable_bytes_max;
+    uint64_t memtable_growth_bytes;
     uint64_t unflushed_bytes_max;
     struct keyspace_slices slices;
     uint64_t prewarm_bytes_max; /* 0 until the memory limit is known */

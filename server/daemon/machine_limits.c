@@ -40,6 +40,7 @@ uint64_t machine_limits_fit_files(struct daemon_sizes *sizes, const struct optio
 static void shrink(struct daemon_sizes *sizes, uint64_t limit)
 {
     enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 16, MEMTABLE_SHARE = 24, UNIDENTIFIED_SHARE = 4 };
+    enum { STORE_SHARE = 32 }; /* for what only a large store needs */
     limit_unidentified(sizes, limit / UNIDENTIFIED_SHARE / PEER_HANDSHAKE_BYTES_MAX);
     uint64_t handshakes = limit / UNIDENTIFIED_SHARE / PEER_HANDSHAKE_BYTES_MAX;
     if (handshakes < CONN_HANDSHAKES_MAX)
@@ -50,7 +51,10 @@ static void shrink(struct daemon_sizes *sizes, uint64_t limit)
     sizes->responses_bytes_max = min_u64(sizes->responses_bytes_max, responses_bytes);
     if (limit / MEMTABLE_SHARE < sizes->memtable_bytes_max)
         sizes->memtable_bytes_max = limit / MEMTABLE_SHARE;
-    sizes->sweep_bytes_max = min_u64(sizes->sweep_bytes_max, limit / MEMTABLE_SHARE);
+    sizes->sweep_bytes_max = min_u64(sizes->sweep_bytes_max, limit / STORE_SHARE);
+    uint64_t grown_bytes = max_u64(sizes->memtable_bytes_max, limit / STORE_SHARE);
+    sizes->memtable_growth_bytes =
+        min_u64(sizes->memtable_growth_bytes, grown_bytes - sizes->memtable_bytes_max);
     /* A member that catches up fills its window of entries, and applies all of them. */
     if (limit / MEMTABLE_SHARE < sizes->unflushed_bytes_max)
         sizes->unflushed_bytes_max = limit / MEMTABLE_SHARE;
@@ -65,7 +69,8 @@ static uint64_t committed_bytes(const struct daemon_sizes *sizes)
     return sizes->responses_bytes_max / 8 * RESPONSE_EIGHTHS +
            max_u64(sizes->requests_bytes_max, REQUESTS_BYTES_MIN) + sizes->headers_bytes_max +
            (uint64_t)sizes->watches_max * WATCH_BYTES + sizes->watch_keys_bytes_max +
-           3 * sizes->memtable_bytes_max + 3 * sizes->unflushed_bytes_max + UNCOMMITTED_BYTES;
+           3 * (sizes->memtable_bytes_max + sizes->memtable_growth_bytes) + sizes->sweep_bytes_max +
+           3 * sizes->unflushed_bytes_max + UNCOMMITTED_BYTES;
 }
 
 /* Calls get the memory that the other limits leave. */

@@ -48,6 +48,7 @@ struct node_options node_settings_of(const struct daemon_options *d)
         .compress_bytes_max = sizes->compress_bytes_max,
         .sweep_bytes_max = sizes->sweep_bytes_max,
         .memtable_bytes_max = sizes->memtable_bytes_max,
+        .memtable_growth_bytes = sizes->memtable_growth_bytes,
         .unflushed_bytes_max = sizes->unflushed_bytes_max,
         .slices = sizes->slices,
         .log_keep_entries = o->snapshot_catchup_entries,

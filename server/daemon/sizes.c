@@ -13,7 +13,7 @@ struct daemon_sizes daemon_sizes_default(void)
         .requests_max = 8192,   /* 0.1 s of work; more would be served too late */
         .watches_max = 2 << 20, /* under a KiB each, except with long keys */
         .watch_keys_bytes_max = 512 << 20,
-        .window_entries_max = 1 << 18, /* half is a tail that one batch rewrites */
+        .window_entries_max = 1 << 20,
         .views_max = 160,
         .window_bytes_keep = 4 << 20,
         .store_dirty_bytes_max = 8 << 20, /* larger syncs delay the journal */
@@ -21,10 +21,11 @@ struct daemon_sizes daemon_sizes_default(void)
         .compress_bytes_max = 4 << 20,    /* about 20 ms of work */
         .read_jobs_max = 8, /* each has a thread; two are reserved (rpc/wire/budget.c) */
         .lease_checkpoint_ms = 5 * 60 * 1000,
-        .journal_segment_count_max = 12,
+        .journal_segment_count_max = 16,
         .journal_segment_bytes = 16 << 20,
         .sweep_bytes_max = 128 << 20, /* a million changes */
         .memtable_bytes_max = 32 << 20,
+        .memtable_growth_bytes = 96 << 20,
         .unflushed_bytes_max = 64 << 20,
         .slices = KEYSPACE_SLICES_DEFAULT,
         .map_bytes = STORE_MAP_BYTES_MAX,

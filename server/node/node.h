@@ -89,7 +89,8 @@ struct node_options {
     uint32_t compress_bytes_max;    /* of the writes that wait to be compressed */
     uint64_t sweep_bytes_max;       /* memory for compaction */
     uint64_t memtable_bytes_max;    /* size that triggers a flush */
-    uint64_t unflushed_bytes_max;   /* the same for applied entries, which may be larger */
+    uint64_t memtable_growth_bytes; /* the most that is added to that for a large key tree */
+    uint64_t unflushed_bytes_max;   /* size of the applied entries that triggers a flush */
     struct keyspace_slices slices;
     uint64_t log_keep_entries;       /* entries kept beyond what members need */
     uint64_t log_retain_entries_max; /* hard limit; members further behind get a snapshot */

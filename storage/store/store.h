@@ -175,6 +175,7 @@ struct store_usage {
     uint64_t file_bytes;
     uint64_t in_use_bytes; /* at most file_bytes */
     uint64_t log_bytes;
+    uint64_t key_tree_bytes; /* part of in_use_bytes */
 };
 struct store_usage store_usage(const struct store *s);
 

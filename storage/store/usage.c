@@ -40,10 +40,10 @@ static uint64_t disk_bytes(const struct store *s, uint64_t file_bytes, uint64_t 
     return bytes < file_bytes ? bytes : file_bytes;
 }
 
-static uint64_t log_pages_count(const struct store *s, MDB_txn *txn)
+static uint64_t tree_pages_count(MDB_txn *txn, MDB_dbi tree)
 {
     MDB_stat stat;
-    if (mdb_stat(txn, s->trees.log, &stat) != MDB_SUCCESS)
+    if (mdb_stat(txn, tree, &stat) != MDB_SUCCESS)
         return 0;
     return stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
 }
@@ -58,7 +58,8 @@ struct store_usage store_usage_measure(struct store *s)
         return s->usage;
     uint64_t pages = info.me_last_pgno + 1;
     uint64_t free_pages = free_pages_count(txn);
-    uint64_t log_pages = log_pages_count(s, txn);
+    uint64_t log_pages = tree_pages_count(txn, s->trees.log);
+    uint64_t key_pages = tree_pages_count(txn, s->trees.key);
     store_reader_abort(txn);
     uint64_t in_use_bytes = (pages - (free_pages < pages ? free_pages : pages)) * stat.ms_psize;
     uint64_t log_bytes = log_pages * stat.ms_psize;
@@ -66,6 +67,7 @@ struct store_usage store_usage_measure(struct store *s)
         .file_bytes = disk_bytes(s, pages * stat.ms_psize, in_use_bytes) - log_bytes,
         .in_use_bytes = in_use_bytes - log_bytes,
         .log_bytes = log_bytes,
+        .key_tree_bytes = key_pages * stat.ms_psize,
     };
 }
 

@@ -296,7 +296,8 @@ static void check_bounds(struct sim_host *h, const struct node_debug_state *node
     struct journal_usage journal = journal_usage(node->journal);
     struct node_pending waiting = node_pending(sim_host_node(h));
     size_t memtable_bytes = kv_memtable_bytes(node->kv);
-    if (memtable_bytes > MEMTABLES * o->memtable_bytes_max + MEMTABLE_SLACK_BYTES)
+    if (memtable_bytes >
+        MEMTABLES * (o->memtable_bytes_max + o->memtable_growth_bytes) + MEMTABLE_SLACK_BYTES)
         sim_fail(h->sim, "%s holds %zu bytes in memtables", h->name, memtable_bytes);
     if (journal.segments_in_use > o->journal_segment_count_max)
         sim_fail(h->sim, "%s uses %u journal segments", h->name, journal.segments_in_use);

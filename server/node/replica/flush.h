@@ -5,6 +5,10 @@
 #include "server/node/replica/module.h"
 
 void node_flush_if_due(struct node *node);
+
+/* Returns the size at which a memtable is full. It changes only when the store does. */
+uint64_t node_flush_memtable_bytes(const struct node *node);
+
 /* Whether no flush has been needed for a while, so that spare memory can be released. */
 bool node_flush_is_idle(const struct node *node);
 

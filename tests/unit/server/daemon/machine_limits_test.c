@@ -67,7 +67,8 @@ static uint64_t worst_case_bytes(const struct daemon_sizes *s)
     uint64_t requests = max_u64(s->requests_bytes_max, 12 * (1536 << 10));
     uint64_t calls = (uint64_t)s->calls_max * (12 << 10) + s->headers_bytes_max;
     uint64_t watches = (uint64_t)s->watches_max * 500 + s->watch_keys_bytes_max;
-    uint64_t memtables = 3 * s->memtable_bytes_max;
+    uint64_t memtables =
+        3 * (s->memtable_bytes_max + s->memtable_growth_bytes) + s->sweep_bytes_max;
     uint64_t window = 3 * s->unflushed_bytes_max + (30 << 20);
     return queued + built + packed + events + requests + calls + watches + memtables + window;
 }
