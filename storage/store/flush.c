@@ -232,12 +232,14 @@ static enum store_err nomem_classify(void)
     return STORE_E_CORRUPT;
 }
 
-static uint64_t row_work(const struct memtable *memtable)
+static void pace_begin(struct store *s, const struct memtable *memtable)
 {
-    if (memtable == NULL)
-        return 0;
-    return memtable_count(memtable) * (STORE_PACE_KEY + STORE_PACE_REV) +
-           memtable_delta_count(memtable) * STORE_PACE_COUNT + row_count(memtable) * STORE_PACE_KEY;
+    uint64_t changes = memtable != NULL ? memtable_count(memtable) : 0;
+    uint64_t deltas = memtable != NULL ? memtable_delta_count(memtable) : 0;
+    store_pace_begin(&s->pace,
+                     changes * (STORE_PACE_KEY + STORE_PACE_REV) + deltas * STORE_PACE_COUNT +
+                         row_count(memtable) * STORE_PACE_KEY,
+                     changes * STORE_PACE_KEY);
 }
 
 static void flush_run(struct io_job *job)
@@ -246,7 +248,7 @@ static void flush_run(struct io_job *job)
     struct store *s = flush->store;
     if (s->failed == STORE_OK) {
         struct store_writer w;
-        store_pace_begin(&s->pace, row_work(flush->memtable));
+        pace_begin(s, flush->memtable);
         store_fault_handler_enter();
         s->failed = flush_write(&w, flush);
         store_fault_handler_leave();
