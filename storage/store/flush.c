@@ -176,14 +176,14 @@ static uint64_t tables_clean_max(const struct store_flush *flush)
     return row_count(flush->memtable) + (more < INT64_MAX ? more : INT64_MAX);
 }
 
-/* A reclaim waits for compaction, which would make the same leaves sparse again. */
+/* Repacking waits for compaction, which would make the same leaves sparse again. */
 static enum store_err cleanup(struct store_writer *w, struct store_flush *flush)
 {
     struct store *s = w->store;
     if (flush->reclaim && !s->is_reclaiming)
         store_repack_all(s);
     s->is_reclaiming = flush->reclaim_pending = flush->reclaim;
-    if (flush->reclaim && flush->compaction_pending)
+    if (flush->compaction_pending)
         return STORE_OK;
     w->cleanup_end_us = s->io->ops->now_us(s->io) + STORE_CLEANUP_US;
     enum store_err err = store_repack(w, flush->compact_rows_max);
