@@ -215,7 +215,7 @@ static void peer_seeds(void)
     each_field_seed("peer-messages", STEP_PEER_MESSAGE, message);
     json_step_put(
         STEP_PEER_UNKNOWN, message,
-        "{'join_query':{'protocol_version':2,'name':'n','kind':1,'peer_urls':['http://a:5']}}");
+        "{'join_query':{'protocol_version':4,'name':'n','kind':1,'peer_urls':['http://a:5']}}");
     each_field_seed("peer-strangers", STEP_PEER_UNKNOWN, message);
     step_begin(STEP_PEER_ERROR);
     fuzz_put(&seeds.w, slice_of_text(etcd_error_text(ETCD_E_TIMEOUT)));

@@ -213,6 +213,37 @@ Test(raft_leader, proposals_wait_past_the_limits)
     }
 }
 
+/* The journal must be able to rewrite them in one batch. */
+Test(raft_leader, a_larger_window_allows_no_more_uncommitted_entries)
+{
+    struct rig rig = rig_defaults();
+    rig.options.window_entries_max = 8 * RAFT_UNCOMMITTED_ENTRIES_MAX;
+    rig_open(&rig, "");
+    cr_assert(raft_has_capacity(rig.raft, RAFT_UNCOMMITTED_ENTRIES_MAX, 1));
+    cr_assert_not(raft_has_capacity(rig.raft, RAFT_UNCOMMITTED_ENTRIES_MAX + 1, 1));
+    rig_close(&rig);
+}
+
+/* The rig verifies every entry of the window after each step. */
+Test(raft_leader, a_ring_that_has_wrapped_keeps_its_entries_when_it_grows)
+{
+    struct rig rig = rig_defaults();
+    rig.options.window_entries_max = 128;
+    rig.options.window_bytes_keep = 0;
+    rig_open(&rig, "");
+    rig_elect(&rig);
+    for (uint64_t index = 2; index < 100; index++) {
+        cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_OK);
+        rig_durable(&rig);
+        rig_accept(&rig, 2, index);
+        rig_apply(&rig);
+        if (index < 24)
+            rig_flush(&rig, index);
+    }
+    cr_assert_eq(raft_entry_at(rig.raft, 24)->pos.index, 24);
+    rig_close(&rig);
+}
+
 /* Committed entries also block proposals until they are flushed. */
 Test(raft_leader, proposals_wait_for_the_window)
 {

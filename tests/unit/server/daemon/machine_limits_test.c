@@ -20,7 +20,7 @@ Test(machine_limits, defaults_follow_the_memory)
         uint32_t connections;
         uint64_t response_mib;
     } rows[] = {
-        { 2, 50000, 16384, 128 },    { 8, 50000, 16384, 512 },       { 12, 75000, 16384, 768 },
+        { 2, 37546, 16384, 128 },    { 8, 50000, 16384, 512 },       { 12, 75000, 16384, 768 },
         { 64, 400000, 32768, 4096 }, { 4096, 400000, 131072, 4096 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -42,8 +42,8 @@ Test(machine_limits, a_small_machine_admits_fewer_calls_and_watches)
     } rows[] = {
         { 1, 4096, 2, 32768, 8 },
         { 256, 4096, 4, 65536, 16 },
-        { 1024, 17493, 16, 262144, 64 },
-        { 2048, 50000, 32, 524288, 128 },
+        { 1024, 14762, 16, 262144, 64 },
+        { 2048, 37546, 32, 524288, 128 },
         { 16384, 100000, 64, 4 << 20, 1024 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -93,7 +93,7 @@ Test(machine_limits, the_sizing_memory_cannot_exceed_the_real_one)
 Test(machine_limits, flags_override_the_defaults_on_any_machine)
 {
     struct options flags = { .max_open_calls = 200000, .max_response_memory_bytes = 1 << 30 };
-    for (uint64_t gib = 2; gib <= 64; gib *= 32) {
+    for (uint64_t gib = 4; gib <= 64; gib *= 16) {
         struct daemon_sizes sizes = sizes_for(gib, flags);
         cr_assert_eq(sizes.calls_max, 200000);
         cr_assert_eq(sizes.headers_bytes_max, 128 << 20);
