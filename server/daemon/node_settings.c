@@ -14,6 +14,13 @@ static uint64_t journal_segment_bytes(const struct daemon_options *d)
     return segment;
 }
 
+static struct lifecycle_flags lifecycle_flags_of(const struct options *o)
+{
+    return (struct lifecycle_flags){ .if_empty = o->if_empty,
+                                     .has_spare = o->spare.count > 0,
+                                     .has_join = o->join.count > 0 };
+}
+
 struct node_options node_settings_of(const struct daemon_options *d)
 {
     const struct options *o = d->flags;
@@ -72,9 +79,7 @@ struct node_options node_settings_of(const struct daemon_options *d)
         .token_hash = checksum(slice_of_text(o->initial_cluster_token), 0),
         .bootstraps_with_majority = o->bootstrap_with_majority,
         .root_password_hash = o->root_password_hash,
-        .lifecycle = { .if_empty = o->if_empty,
-                       .has_spare = o->spare.count > 0,
-                       .has_join = o->join.count > 0 },
+        .lifecycle = lifecycle_flags_of(o),
         .has_source = o->standby_of[0] != '\0',
         .has_backup_keys = o->backup_keys[0] != '\0',
         .replace_after_ms = o->replace_after_ms,

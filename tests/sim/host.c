@@ -317,7 +317,7 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .journal_segment_bytes =
             h->sim->options.segment_bytes ? h->sim->options.segment_bytes : 256 << 10,
         .memtable_bytes_max = h->memtable_bytes_max ? h->memtable_bytes_max : memtable,
-        .memtable_growth_bytes = h->memtable_bytes_max ? 0 : memtable,
+        .memtable_growth_bytes = h->memtable_bytes_max ? h->memtable_growth_bytes : memtable,
         .unflushed_bytes_max = daemon_sizes_default().unflushed_bytes_max,
         .map_bytes = MAP_BYTES,
         .requests_bytes_max = 16 << 20,

@@ -290,7 +290,27 @@ static void test_compaction_under_load(struct scenario_run *s)
     }
 }
 
+static void test_memtable_grows(struct scenario_run *s)
+{
+    enum { KEYS = 3000, VALUE_BYTES = 50 };
+    s->sim->options.segment_bytes = 4 << 20; /* or the journal would cause the flushes */
+    for (uint32_t i = 0; i < 3; i++) {
+        scenario_host(s, i)->memtable_bytes_max = 32 << 10;
+        scenario_host(s, i)->memtable_growth_bytes = i == 0 ? 1 << 20 : 0;
+    }
+    scenario_start(s);
+    for (int round = 0; round < 2; round++)
+        values_write(s, scenario_leader(s), KEYS, VALUE_BYTES);
+    if (scenario_has_failed(s))
+        return;
+    uint64_t grown = node_counters(sim_host_node(scenario_host(s, 0))).flushes;
+    uint64_t fixed = node_counters(sim_host_node(scenario_host(s, 1))).flushes;
+    scenario_expect(s, 2 * grown < fixed, "%" PRIu64 " flushes instead of %" PRIu64, grown, fixed);
+}
+
 const struct scenario scenarios_of_storage[] = {
+    { "memtable-grows", "a member with a large key tree flushes less often", test_memtable_grows,
+      .nodes = 3 },
     { "compaction-under-load", "the backlog of compaction stays bounded under saturating writes",
       test_compaction_under_load, .nodes = 3 },
     { "range-compacted", "a streamed range survives a compaction", test_range_compacted,

@@ -5,10 +5,6 @@
 #include "server/node/replica/module.h"
 
 void node_flush_if_due(struct node *node);
-
-/* Returns the size at which a memtable is full. It follows the size of the key tree. */
-uint64_t node_flush_memtable_bytes(const struct node *node);
-
 /* Whether no flush has been needed for a while, so that spare memory can be released. */
 bool node_flush_is_idle(const struct node *node);
 

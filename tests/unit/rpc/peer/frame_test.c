@@ -62,10 +62,10 @@ static const struct {
     enum peer_frame_err err;
 } rows[] = {
     { "wrong magic", 0, 0x46504648 + 1, PEER_FRAME_E_MAGIC },
-    { "a later version", 4, 4, PEER_FRAME_E_VERSION },
-    { "a development build", 4, 2, PEER_FRAME_E_VERSION },
+    { "a later version", 4, 5, PEER_FRAME_E_VERSION },
+    { "a development build", 4, 3, PEER_FRAME_E_VERSION },
     { "version 0", 4, 0, PEER_FRAME_E_VERSION },
-    { "reserved bytes in use", 4, 0x00010003, PEER_FRAME_E_BOUNDS },
+    { "reserved bytes in use", 4, 0x00010004, PEER_FRAME_E_BOUNDS },
     { "a head over its limit", 8, PEER_FRAME_HEAD_BYTES_MAX + 1, PEER_FRAME_E_BOUNDS },
     { "a frame over the limit", 12, MAX - PEER_FRAME_HEADER_BYTES - 3 + 1, PEER_FRAME_E_BOUNDS },
     { "an attachment length that overflows", 12, UINT32_MAX, PEER_FRAME_E_BOUNDS },
