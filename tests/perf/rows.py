@@ -109,11 +109,11 @@ SITES = tuple(Workload(name, bench, 4, 50, keys=1000, more=("--rate", 200)) for 
 SUSTAINED = (
     Sustained("sustained-small", "put-random", 16, 16, seconds=60, compact_every_s=5, has_cloud_disk=False),
     Sustained("reboot", "", 1, 1, value_bytes=2000, method="reboot"),
-    Sustained("sustained-large", "put-random", 16, 16, keys=2 * MILLION, seconds=270, compact_every_s=30),
-    # Overwrites an eighth of the store. The last compaction would dominate a much shorter run.
+    Sustained("sustained-large", "put-random", 16, 16, keys=2 * MILLION, seconds=480, compact_every_s=30),
+    # As long as a compaction may be deferred. The last compaction would dominate a much shorter run.
     Sustained("written", "put-random", 16, 256, keys=2 * MILLION, more=("--rate", 1000), method="written",
-              seconds=250, compact_every_s=30),
-    Sustained("sustained-kubernetes", "kubernetes", 223, 1, keys=50_000, seconds=90, compact_every_s=10,
+              seconds=900, compact_every_s=30),
+    Sustained("sustained-kubernetes", "kubernetes", 223, 1, keys=50_000, seconds=180, compact_every_s=10,
               more=("--watches", 91, "--limit", 20, "--concurrency", 64), is_churned=False),
     Sustained("join", "", 1, 1, keys=2 * MILLION, method="join"),
     Sustained("delete", "put-random", 16, 256, keys=500_000, more=("--rate", 200), method="delete"),
