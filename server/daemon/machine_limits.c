@@ -55,6 +55,10 @@ static void shrink(struct daemon_sizes *sizes, uint64_t limit)
     uint64_t grown_bytes = max_u64(sizes->memtable_bytes_max, limit / STORE_SHARE);
     sizes->memtable_growth_bytes =
         min_u64(sizes->memtable_growth_bytes, grown_bytes - sizes->memtable_bytes_max);
+    /* Only a grown memtable needs the whole window, which counts against `ulimit -d` even unused.
+     */
+    if (sizes->memtable_growth_bytes == 0)
+        sizes->window_entries_max /= 4;
     /* A member that catches up fills its window of entries, and applies all of them. */
     if (limit / MEMTABLE_SHARE < sizes->unflushed_bytes_max)
         sizes->unflushed_bytes_max = limit / MEMTABLE_SHARE;

@@ -179,7 +179,7 @@ SUSTAINED_TABLES = {
         Row("– bytes written per byte", "sustained-large", "written_per_byte", ""),
         Row("– disk operations per put", "sustained-large", "disk_operations", ""),
         Row("bytes written per byte, at 1,000 puts/s on those keys", "written", "written_per_byte", ""),
-        Row("– disk operations per put", "written", "disk_operations", ""), p99("written"),
+        Row("– disk operations per put", "written", "disk_operations", ""),
         Row("from a reboot to a complete list of 100,000 keys", "reboot", "list_s", "s"),
         Row("– to the first get", "reboot", "first_get_ms", "ms"),
         Row("a new member receives 2 million keys", "join", "join_s", "s"),

@@ -300,7 +300,7 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .requests_max = 4096,
         .watches_max = daemon_sizes_default().watches_max,
         .watch_keys_bytes_max = daemon_sizes_default().watch_keys_bytes_max,
-        .window_entries_max = 8192,
+        .window_entries_max = h->window_entries_max ? h->window_entries_max : 8192,
         .views_max = 160,
         .read_jobs_max = 8,
         .lease_checkpoint_ms =

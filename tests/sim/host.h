@@ -67,6 +67,7 @@ struct sim_host {
     struct node_debug_state *window; /* as of the last sim_host_inspect */
     uint64_t memtable_bytes_max;     /* scenario override; 0: chosen by the seed */
     uint64_t memtable_growth_bytes;  /* only with that override */
+    uint32_t window_entries_max;     /* scenario override; 0: 8192 */
     uint64_t responses_bytes_max;    /* scenario override; 0: the default */
     struct keyspace_slices slices;   /* likewise */
     uint64_t snapshot_bytes_per_s;   /* likewise */

@@ -308,7 +308,25 @@ static void test_memtable_grows(struct scenario_run *s)
     scenario_expect(s, 2 * grown < fixed, "%" PRIu64 " flushes instead of %" PRIu64, grown, fixed);
 }
 
+static void test_window_shrinks(struct scenario_run *s)
+{
+    enum { KEYS = 9000 };
+    struct sim_host *h = scenario_host(s, 0);
+    s->sim->options.segment_bytes = 16 << 20;
+    h->memtable_bytes_max = 32 << 20;
+    h->window_entries_max = 1 << 16;
+    scenario_start(s);
+    values_write(s, 0, KEYS, 1);
+    sim_host_cut_power(h);
+    h->window_entries_max = 1 << 13;
+    scenario_heal(s);
+    scenario_reconnect(s);
+    scenario_expect(s, scenario_get(s, 0, "k8999").count == 1, "the last key is missing");
+}
+
 const struct scenario scenarios_of_storage[] = {
+    { "window-shrinks", "a member replays a journal that it wrote with more memory",
+      test_window_shrinks, .nodes = 1 },
     { "memtable-grows", "a member with a large key tree flushes less often", test_memtable_grows,
       .nodes = 3 },
     { "compaction-under-load", "the backlog of compaction stays bounded under saturating writes",
