@@ -300,6 +300,19 @@ static void test_link_cut(struct scenario_run *s)
     scenario_expect(s, scenario_term(s) == term, "a cut between followers caused an election");
 }
 
+static void test_link_cut_after_a_delay(struct scenario_run *s)
+{
+    uint32_t old = start(s);
+    uint32_t lost = scenario_other(s, old, old);
+    struct sim_link *link = sim_net_link(&s->sim->net, lost, scenario_other(s, old, lost));
+    scenario_advance(s, 3000);
+    link->slow_us = 300 * MS;
+    scenario_advance(s, 200);
+    link->slow_us = 0;
+    cut(s, old, lost);
+    expect_served_by(s, EVERYONE, 5000);
+}
+
 static void test_link_cut_and_change(struct scenario_run *s)
 {
     uint32_t old = start(s);
@@ -584,6 +597,8 @@ const struct scenario scenarios_of_placement[] = {
       .nodes = 3 },
     { "loaded-cpu", "so does one that is short of CPU", test_loaded_cpu, .nodes = 3 },
     { "link-cut", "every member serves within 5 s of losing one link", test_link_cut, .nodes = 3 },
+    { "link-cut-after-a-delay", "the same if a ping on another link has just been late",
+      test_link_cut_after_a_delay, .nodes = 3 },
     { "link-cut-of-five", "the same with five members", test_link_cut, .nodes = 5 },
     { "link-cut-and-change", "also across a membership change", test_link_cut_and_change,
       .nodes = 5 },
