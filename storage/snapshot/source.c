@@ -34,7 +34,6 @@ struct snapshot_source {
     struct store *store;
     uint64_t id;
     uint32_t row_bytes_max;
-    bool keeps_frames;
     struct store_pin pin;
     struct store_state state;
     struct arena meta_arena;
@@ -89,7 +88,6 @@ enum snapshot_err snapshot_source_open(struct snapshot_source **ret_source, stru
     source->store = store;
     source->id = options->id;
     source->row_bytes_max = options->row_bytes_max;
-    source->keeps_frames = options->keeps_frames;
     source->pin.until_ms = options->pin_until_ms;
     list_init(&source->pin.link);
     arena_init(&source->arena, ARENA_BYTES_MAX);
@@ -209,8 +207,8 @@ static enum store_err record_find(struct snapshot_source *source, MDB_txn *txn,
         return STORE_OK;
     }
     row_drop(source);
-    enum store_err err = (source->keeps_frames ? rev_tree_next_stored : rev_tree_next)(
-        txn, source->store->trees.rev, at->mod, &source->arena, ret_record, ret_found);
+    enum store_err err = rev_tree_next_stored(txn, source->store->trees.rev, at->mod,
+                                              &source->arena, ret_record, ret_found);
     if (err != STORE_OK)
         return err;
     *ret_found = *ret_found && ret_record->mod.main <= source->state.revision;

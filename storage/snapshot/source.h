@@ -33,7 +33,6 @@ struct snapshot_source_options {
     uint64_t id;            /* in every chunk; chosen at random by the caller */
     uint32_t row_bytes_max; /* of a chunk: [SNAPSHOT_ROW_BYTES_MIN, SNAPSHOT_ROW_BYTES_MAX] */
     uint64_t pin_until_ms;  /* on the io's clock */
-    bool keeps_frames;      /* values are sent as they are stored, instead of decompressed */
 };
 
 /* Opens a source without reading anything yet. The store must have published something

@@ -59,3 +59,14 @@ def test_a_new_recipient_can_decrypt_the_base_backup(saved, backup, tmp_path):
         node.stop()
     holdfastctl(saved.start().endpoints, "backup", "now", "--keys", key)
     run(["age", "-d", "-i", key, next(newest_base(backup).glob("rows-*"))])
+
+
+def test_a_base_backup_holds_values_as_they_are_stored(saved, backup):
+    """Otherwise a restore would compress each one again, and demand free space for their plain size."""
+    value = "a value that is compressed where it arrives " * 1000
+    holdfastctl(saved.endpoints, "put", "large", value)
+    holdfastctl(saved.endpoints, "backup", "now")
+    (file,) = set(newest_base(backup).iterdir()) - set(layout.manifests(backup.root))
+    rows = run(["zstd", "-d", "-c"], stdin=run(["age", "-d", "-i", backup.recovery, file]).stdout).stdout
+    assert b"large" in rows and len(rows) < len(value)
+    backup.ctl("backup", "verify", "--replay")

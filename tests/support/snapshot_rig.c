@@ -35,7 +35,6 @@ struct snapshot_source *snapshot_rig_source(struct store_rig *rig, uint32_t row_
         .id = SNAPSHOT_RIG_ID,
         .row_bytes_max = row_bytes_max,
         .pin_until_ms = SNAPSHOT_RIG_HOLD_MS,
-        .keeps_frames = true,
     };
     struct snapshot_source *source = NULL;
     ASSERT(snapshot_source_open(&source, rig->store, &options) == SNAPSHOT_OK);
