@@ -9,13 +9,64 @@
 #include "base/number.h"
 #include "base/shortage.h"
 #include "storage/disk/layout.h"
+#include "storage/store/fault_handler.h"
+#include "storage/store/reader.h"
+#include "storage/store/write.h"
 #include "storage/tree/readahead.h"
 
 enum { STEP_REQUESTS = 32 };
 
-/* Advances to the next byte that is not in a hole, or completes the pass. */
+struct free_read {
+    struct free_pages *pages;
+    MDB_txn *txn;
+    enum store_err err;
+};
+
+static void free_read_run(void *owner)
+{
+    struct free_read *read = owner;
+    read->err = free_pages_read(read->pages, read->txn, UINT64_MAX);
+}
+
+/* Damage is left for a flush or the scrub to report. */
+void store_prewarm_begin(struct store_prewarm *pass, struct store *store)
+{
+    struct free_read read = { .pages = &pass->free };
+    pass->page_bytes = (int64_t)store->page_bytes;
+    if (!free_pages_are_readable() ||
+        mdb_txn_begin(store->env, NULL, MDB_RDONLY, &read.txn) != MDB_SUCCESS)
+        return;
+    if (!store_fault_handler_try(free_read_run, &read) || read.err != STORE_OK)
+        free_pages_done(&pass->free);
+    store_reader_abort(read.txn);
+}
+
+void store_prewarm_done(struct store_prewarm *pass)
+{
+    free_pages_done(&pass->free);
+}
+
+static bool is_free(const struct store_prewarm *pass, int64_t offset)
+{
+    return pass->free.page_count > 0 &&
+           free_pages_has(&pass->free, (uint64_t)(offset / pass->page_bytes));
+}
+
+/* Free pages between others are read along with them, which costs less than another request. */
+static uint64_t request_bytes(const struct store_prewarm *pass)
+{
+    int64_t end = pass->offset + (int64_t)min_u64((uint64_t)(pass->data_end - pass->offset),
+                                                  READAHEAD_REQUEST_BYTES);
+    while (end > pass->offset && is_free(pass, end - 1))
+        end -= (int64_t)min_u64((uint64_t)pass->page_bytes, (uint64_t)(end - pass->offset));
+    return (uint64_t)(end - pass->offset);
+}
+
+/* Advances past free pages and then past a hole, or completes the pass. */
 static int data_find(struct store_prewarm *pass, int fd)
 {
+    while (is_free(pass, pass->offset))
+        pass->offset += pass->page_bytes - pass->offset % pass->page_bytes;
     if (pass->offset >= pass->data_end) {
         pass->offset = lseek(fd, pass->offset, SEEK_DATA);
         pass->data_end = pass->offset < 0 ? -1 : lseek(fd, pass->offset, SEEK_HOLE);
@@ -44,8 +95,8 @@ static int requests_run(struct store_prewarm *pass, int fd)
             code = data_find(pass, fd);
         if (code != 0 || pass->is_complete)
             break;
-        uint64_t size = min_u64((uint64_t)(pass->data_end - pass->offset), READAHEAD_REQUEST_BYTES);
-        if (size > 0) /* a hole may just have been punched, and 0 would request the whole file */
+        uint64_t size = request_bytes(pass);
+        if (size > 0) /* 0 would request the whole file */
             code = -posix_fadvise(fd, pass->offset, (off_t)size, POSIX_FADV_WILLNEED);
         pass->bytes += size;
         pass->offset += (int64_t)size;

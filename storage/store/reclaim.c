@@ -6,10 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum {
-    META_PAGES = 2,
-    HOLES_MAX = 8192, /* per call: about 100 ms, during which no flush can write */
-};
+#include "storage/store/free_pages.h"
+
+enum { HOLES_MAX = 8192 }; /* per call: about 100 ms, during which no flush can write */
 
 /* ---- finding free pages ---- */
 
@@ -39,75 +38,6 @@ static uint64_t oldest_needed(const struct store *s, MDB_txn *txn)
     return mdb_reader_list(s->env, on_reader, &oldest) < 0 ? 0 : oldest;
 }
 
-/* One bit per page of the file. */
-struct free_pages {
-    uint8_t *bits;
-    uint64_t page_count;
-};
-
-static bool is_free(const struct free_pages *pages, uint64_t page)
-{
-    return pages->bits[page / 8] >> (page % 8) & 1;
-}
-
-/* Parses a row of LMDB's free list: a count, then the page numbers. */
-static enum store_err row_parse(struct free_pages *pages, const MDB_val *row)
-{
-    const uint8_t *at = row->mv_data;
-    size_t count;
-    if (row->mv_size < sizeof count)
-        return STORE_E_CORRUPT;
-    memcpy(&count, at, sizeof count);
-    if (count > row->mv_size / sizeof(size_t) - 1)
-        return STORE_E_CORRUPT;
-    for (size_t i = 1; i <= count; i++) {
-        size_t page;
-        memcpy(&page, at + i * sizeof page, sizeof page);
-        if (page < META_PAGES || page >= pages->page_count)
-            return STORE_E_CORRUPT;
-        pages->bits[page / 8] |= (uint8_t)(1 << (page % 8));
-    }
-    return STORE_OK;
-}
-
-/* The free list is LMDB's database 0, keyed by transaction ID. */
-static enum store_err rows_parse(struct free_pages *pages, MDB_txn *txn, uint64_t before_txn)
-{
-    MDB_cursor *cursor;
-    int rc = mdb_cursor_open(txn, 0, &cursor);
-    if (rc != MDB_SUCCESS)
-        return store_err_of_mdb(rc);
-    enum store_err err = STORE_OK;
-    MDB_val key;
-    MDB_val row;
-    rc = mdb_cursor_get(cursor, &key, &row, MDB_FIRST);
-    while (rc == MDB_SUCCESS && err == STORE_OK) {
-        size_t freed_by = SIZE_MAX;
-        if (key.mv_size == sizeof freed_by)
-            memcpy(&freed_by, key.mv_data, sizeof freed_by);
-        if (freed_by >= before_txn)
-            break;
-        err = row_parse(pages, &row);
-        rc = mdb_cursor_get(cursor, &key, &row, MDB_NEXT);
-    }
-    mdb_cursor_close(cursor);
-    if (err == STORE_OK && rc != MDB_SUCCESS && rc != MDB_NOTFOUND)
-        err = store_err_of_mdb(rc);
-    return err;
-}
-
-/* LMDB exposes the free list only to read transactions. */
-static enum store_err free_pages_read(struct free_pages *pages, MDB_env *env, uint64_t before_txn)
-{
-    MDB_txn *txn;
-    int rc = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
-    if (rc != MDB_SUCCESS)
-        return store_err_of_mdb(rc);
-    enum store_err err = rows_parse(pages, txn, before_txn);
-    mdb_txn_abort(txn);
-    return err;
-}
-
 /* ---- holes ---- */
 
 /* Finds the next run of free pages from *at. Returns its length, or 0 if there is none. */
@@ -115,7 +45,7 @@ static uint64_t run_next(const struct free_pages *pages, uint64_t *at)
 {
     while (*at < pages->page_count) {
         uint64_t end = *at;
-        while (end < pages->page_count && is_free(pages, end))
+        while (free_pages_has(pages, end))
             end++;
         if (end > *at)
             return end - *at;
@@ -160,36 +90,26 @@ static void holes_punch(struct store *s, const struct free_pages *pages, struct 
 static enum store_err free_pages_punch(struct store_writer *w, struct store_flush *flush)
 {
     struct store *s = w->store;
-    MDB_envinfo info;
-    int rc = mdb_env_info(s->env, &info);
+    uint64_t before_txn = oldest_needed(s, w->txn);
+    MDB_txn *reader;
+    int rc = mdb_txn_begin(s->env, NULL, MDB_RDONLY, &reader);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    struct free_pages pages = { .page_count = info.me_last_pgno + 1 };
-    pages.bits = calloc(pages.page_count / 8 + 1, 1);
-    if (pages.bits == NULL) {
-        flush->reclaim_errno = ENOMEM;
-        return STORE_OK;
-    }
-    enum store_err err = free_pages_read(&pages, s->env, oldest_needed(s, w->txn));
+    struct free_pages pages = { 0 };
+    enum store_err err = free_pages_read(&pages, reader, before_txn);
+    mdb_txn_abort(reader);
     if (err == STORE_OK)
         holes_punch(s, &pages, flush);
-    free(pages.bits);
-    return err;
-}
-
-/* The free list is not part of LMDB's interface, and misreading it would destroy live pages. Its
- * format is the same in all releases of 0.9; the development branch calls itself 0.9.70 or later.
- */
-static bool free_list_is_known(void)
-{
-    int major, minor, patch;
-    mdb_version(&major, &minor, &patch);
-    return major == 0 && minor == 9 && patch < 70;
+    free_pages_done(&pages);
+    if (err != STORE_E_NOMEM)
+        return err;
+    flush->reclaim_errno = ENOMEM;
+    return STORE_OK;
 }
 
 enum store_err store_reclaim(struct store_writer *w, struct store_flush *flush)
 {
-    if (!free_list_is_known()) {
+    if (!free_pages_are_readable()) { /* misreading the list would destroy live pages */
         flush->reclaim_errno = ENOTSUP;
         return STORE_OK;
     }

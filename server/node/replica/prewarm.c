@@ -14,6 +14,8 @@ struct node_prewarm {
     uint64_t began_ms;
     /* Owned by the job while it runs. */
     struct io_job job;
+    struct kv *kv; /* retained during the first job, which reads `store` */
+    struct store *store;
     struct store_prewarm pass;
     int code;
 };
@@ -36,16 +38,29 @@ static void step_done(struct io_job *job)
     struct node *node = p->node;
     work_end(&node->work, WORK_JOB);
     node->counters.prewarm_bytes = p->pass.bytes;
-    if (is_unwanted(node))
+    if (!is_unwanted(node) && p->code == 0 && !p->pass.is_complete) {
+        node_job_begin(node, &p->job, step_run, step_done);
         return;
+    }
+    store_prewarm_done(&p->pass);
     if (p->code != 0)
         LOG_WARNF("cannot prewarm the store; its pages will be read on demand",
                   log_text("error", strerror(-p->code)));
     else if (p->pass.is_complete)
         LOG_INFOF("prewarmed the store", log_number("bytes", p->pass.bytes),
                   log_number("took_ms", io_now_ms(node->io) - p->began_ms));
-    else
-        node_job_begin(node, &p->job, step_run, step_done);
+}
+
+static void begin_run(struct io_job *job)
+{
+    struct node_prewarm *p = LIST_ENTRY(job, struct node_prewarm, job);
+    store_prewarm_begin(&p->pass, p->store);
+}
+
+static void begin_done(struct io_job *job)
+{
+    kv_release(LIST_ENTRY(job, struct node_prewarm, job)->kv);
+    step_done(job);
 }
 
 static void on_timer(void *owner)
@@ -62,7 +77,10 @@ static void on_timer(void *owner)
                   log_number("bytes", bytes), log_number("limit", node->options.prewarm_bytes_max));
     } else if (bytes >= STORE_BYTES_MIN) {
         p->began_ms = io_now_ms(node->io);
-        node_job_begin(node, &p->job, step_run, step_done);
+        p->kv = node->kv;
+        p->store = node->store;
+        kv_retain(p->kv);
+        node_job_begin(node, &p->job, begin_run, begin_done);
     }
 }
 

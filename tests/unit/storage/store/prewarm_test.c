@@ -73,6 +73,17 @@ Test(store_prewarm, requests_all_data_once_and_no_holes)
         cr_assert_eq(requests[i], has_data[i], "block %d", i);
 }
 
+Test(store_prewarm, requests_exactly_the_pages_in_use)
+{
+    uint8_t bits[] = { 0x03, 0xf0, 0xff, 0xa5, 0xff };
+    struct store_prewarm pass = { .free = { bits, 8 * sizeof bits }, .page_bytes = BLOCK_BYTES };
+    fill(0, 50);
+    while (!pass.is_complete)
+        cr_assert_eq(store_prewarm_step(&pass, rig.path), 0);
+    for (int i = 0; i < 50; i++)
+        cr_assert_eq(requests[i], !free_pages_has(&pass.free, (uint64_t)i), "block %d", i);
+}
+
 Test(store_prewarm, does_not_follow_a_growing_file)
 {
     struct store_prewarm pass = { 0 };

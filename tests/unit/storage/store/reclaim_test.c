@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/checksum.h"
+#include "storage/store/prewarm.h"
 #include "storage/store/write.h"
 #include "tests/support/store_model.h"
 
@@ -201,6 +202,18 @@ Test(store_reclaim, an_unknown_version_of_lmdb_is_left_alone)
     cr_assert_eq(flush(NULL, store_published(rig.store)->compact_revision, true).reclaim_errno,
                  ENOTSUP);
     cr_assert_geq(disk_bytes(), before);
+}
+
+Test(store_reclaim, free_pages_are_not_prewarmed)
+{
+    make_free_pages();
+    struct store_prewarm pass = { 0 };
+    store_prewarm_begin(&pass, rig.store);
+    while (!pass.is_complete)
+        cr_assert_eq(store_prewarm_step(&pass, rig.path), 0);
+    store_prewarm_done(&pass);
+    cr_expect_geq(pass.bytes, store_usage(rig.store).in_use_bytes);
+    cr_expect_lt(pass.bytes, disk_bytes() / 2);
 }
 
 Test(store_reclaim, file_shrinks_with_16_kib_pages)
