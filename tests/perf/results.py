@@ -28,7 +28,7 @@ class Results:
         has only one run, so a later one replaces it."""
         whole = Results(parts[0].about)
         for part in parts:
-            if part.about["versions"] != whole.about["versions"]:
+            if not part.about["versions"].items() <= whole.about["versions"].items():
                 raise ValueError("cannot merge results from different versions")
             repeated = {(r["system"], r["workload"]) for r in part.runs if r["workload"] in rows.GROUPS["sustained"]}
             whole.runs = [r for r in whole.runs if (r["system"], r["workload"]) not in repeated]

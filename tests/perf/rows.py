@@ -265,8 +265,8 @@ HEADLINES = (
     rate("linearizable gets on three members", "deployed-get"),
     rate("– from etcd's `benchmark`", "benchmark-get"),
     write_rate("puts on 30 MB of live data, local disk", "sustained-small"), row_of("sustained-small", "size_mb"),
-    row_of("sustained-kubernetes"),
-    row_of("sustained-large"), row_of("sustained-large", "gap_ms"), row_of("sustained-large", "anonymous_mb"),
+    *(row_of("sustained-kubernetes", metric) for metric in (None, "gap_ms", "size_mb")),
+    *(row_of("sustained-large", metric) for metric in (None, "gap_ms", "anonymous_mb", "written_per_byte")),
     row_of("written"), row_of("reboot"), row_of("join"), row_of("delete"), row_of("delete", "compact_s"),
     row_of(FAILOVER),
 )

@@ -81,6 +81,15 @@ def test_results_of_several_invocations_are_merged():
     assert Comparison(rows.row_of("count"), whole).ratios == [300, 500]
 
 
+def test_a_run_of_one_system_is_merged_only_if_its_version_matches():
+    ours = Results({**ABOUT, "versions": {"holdfast": ABOUT["versions"]["holdfast"]}})
+    ours.add("holdfast", 0, "join", {"join_s": 1})
+    whole = Results.merged([results(("etcd", 0, "join", {"join_s": 2})), ours])
+    assert Comparison(rows.row_of("join"), whole).ratio == 2
+    with pytest.raises(ValueError):
+        Results.merged([whole, Results({**ABOUT, "versions": {"holdfast": "another"}})])
+
+
 def test_a_scaled_run_says_so():
     smaller = Results({**ABOUT, "settings": {**ABOUT["settings"], "scale": 0.1}})
     smaller.add("etcd", 0, "load", {"ops_per_s": 1})
