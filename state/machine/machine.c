@@ -263,6 +263,8 @@ void machine_flush_prepare(const struct machine *m, struct store_flush *flush)
     flush->state.cluster_hash = state->cluster_hash;
     flush->state.feature_level = state->feature_level;
     flush->ends_spill = pending_ends_spill(&m->pending);
+    bool spills = machine_has_partial_entry(m) && !flush->ends_spill;
+    flush->state.unpublished_index = spills ? state->applied.index + 1 : 0;
 }
 
 bool machine_flush_membership(const struct machine *m, struct arena *a, struct slice *ret_bytes)

@@ -167,7 +167,8 @@ bool machine_awaits_flush(const struct machine *m);
 /* Returns the last entry that the next flush will publish. */
 struct raft_pos machine_flush_pos(const struct machine *m);
 
-/* Sets flush->ends_spill, and the fields of flush->state that struct machine_state has. */
+/* Sets flush->ends_spill, state.unpublished_index, and the fields of flush->state that struct
+ * machine_state has. */
 void machine_flush_prepare(const struct machine *m, struct store_flush *flush);
 
 /* Encodes the membership as of machine_flush_pos in the arena. Returns false if the arena is

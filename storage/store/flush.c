@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "storage/store/fault_handler.h"
 #include "storage/store/reclaim.h"
 #include "storage/store/write.h"
@@ -124,6 +125,8 @@ static enum store_err rows_write(struct store_writer *w, const struct store_flus
     const struct store_visible visible = { flush->state.revision,
                                            (int64_t)flush->state.applied.index };
     enum store_err err = STORE_OK;
+    uint64_t last_index = max_u64(flush->state.applied.index, flush->state.unpublished_index);
+    w->publish.unpublished_index = max_u64(w->publish.unpublished_index, last_index);
     if (flush->memtable != NULL)
         err = memtable_write(w, flush->memtable, visible, deltas);
     struct store_state next = w->publish; /* applied, log_start and terms follow the log */
@@ -140,6 +143,8 @@ static enum store_err rows_write(struct store_writer *w, const struct store_flus
     ASSERT(next.applied.index == flush->state.applied.index);
     ASSERT(next.applied.term == flush->state.applied.term);
     next.tombstone_bytes = w->publish.tombstone_bytes; /* updated with the counts */
+    if (next.unpublished_index <= next.applied.index)
+        next.unpublished_index = 0;
     next.revision = flush->state.revision;
     next.compact_revision = flush->state.compact_revision;
     next.state_hash = flush->state.state_hash;

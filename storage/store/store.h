@@ -57,6 +57,9 @@ struct store_options {
 /* The published state, in memory. A plain value, except that `membership` is borrowed. */
 struct store_state {
     struct raft_pos applied;
+    /* The last entry after `applied` whose rows a spill or an interrupted flush may have written;
+     * 0: none. Nothing removes those rows, so exactly the same entries must be applied again. */
+    uint64_t unpublished_index;
     int64_t revision;
     int64_t compact_revision;   /* as reported to clients; older history is unavailable */
     int64_t compacted_revision; /* superseded rows are physically removed up to here */

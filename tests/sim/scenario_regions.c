@@ -1,4 +1,6 @@
 /* Failover to a second region, and the return of the first as its standby. */
+#include <stdio.h>
+
 #include "operations.pb-c.h"
 #include "rpc.pb-c.h"
 #include "server/monitor/endpoints.h"
@@ -29,9 +31,10 @@ enum {
 struct context {
     struct scenario_run *scenario_run;
     struct region *region;
-    uint64_t lost_index;         /* the last write that the new cluster never had; 0: none */
-    uint32_t crashes;            /* crashes still to inject while the members return */
-    uint32_t start_count[NODES]; /* start count of each member when its crash was set */
+    uint64_t lost_index;               /* the last write that the new cluster never had; 0: none */
+    const struct sim_host *needs_copy; /* NULL: all members can reuse their data */
+    uint32_t crashes;                  /* crashes still to inject while the members return */
+    uint32_t start_count[NODES];       /* start count of each member when its crash was set */
 };
 
 /* Kills the process in one of its first blocking calls, so that some seed interrupts each step. */
@@ -172,8 +175,9 @@ static void old_region_return(struct context *t)
         struct scenario_response response = scenario_get_serializable(s, i, "key");
         scenario_expect(s, strcmp(response.value, "after") == 0, "%s has: %s",
                         scenario_host(s, i)->name, response.value);
-        scenario_expect(s, scenario_host(s, i)->copies == 0, "%s needed a new copy",
-                        scenario_host(s, i)->name);
+        const struct sim_host *h = scenario_host(s, i);
+        scenario_expect(s, h->copies == (h == t->needs_copy), "%s has made %u new copies", h->name,
+                        h->copies);
         scenario_expect(s, !scenario_await(s, scenario_begin_put(s, i, "key", "wrong"))->is_ok,
                         "%s accepted a write", scenario_host(s, i)->name);
     }
@@ -342,6 +346,36 @@ static void test_return_after_idling(struct scenario_run *s)
     regions_begin(&t);
     values_write(s, VALUES);
     scenario_advance(s, IDLE_MS);
+    for (uint32_t i = 0; i < NODES && !scenario_has_failed(s); i++)
+        sim_host_cut_power(scenario_host(s, i));
+    fail_over(&t);
+    old_region_return(&t);
+    region_free(t.region);
+}
+
+/* A member dies between the transactions of a flush, whose entries the new cluster then lacks. */
+static void test_return_after_partial_flush(struct scenario_run *s)
+{
+    enum { KEY_BYTES = 400, KEYS_MAX = 2000, FATAL_CALL = 2 };
+    struct context t = { .scenario_run = s };
+    s->sim->options.segment_bytes = 4 << 20; /* so that only the flush makes blocking calls */
+    regions_begin(&t);
+    uint32_t leader = scenario_leader(s);
+    struct sim_host *h = scenario_host(s, (leader + 1) % NODES);
+    t.needs_copy = h;
+    h->memtable_bytes_max = MEMTABLE_BYTES / 8;
+    h->dirty_bytes_max = 64 << 10;
+    scenario_restart_flushed(s, h->index);
+    scenario_put(s, leader, "key", "archived");
+    scenario_advance(s, LAG_MS);
+    archive_cut(s, true);
+    sim_host_kill_within(h, FATAL_CALL, true);
+    for (int i = 0; i < KEYS_MAX && sim_host_is_up(h); i++) {
+        char key[KEY_BYTES + 1];
+        snprintf(key, sizeof key, "%0*d", KEY_BYTES, i);
+        scenario_put(s, leader, key, "lost");
+    }
+    h->memtable_bytes_max = MEMTABLE_BYTES; /* or it would repeat the flush when it returns */
     for (uint32_t i = 0; i < NODES && !scenario_has_failed(s); i++)
         sim_host_cut_power(scenario_host(s, i));
     fail_over(&t);
@@ -667,6 +701,8 @@ const struct scenario scenarios_of_regions[] = {
       test_return_with_crashes, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "old-region-returns-idle", "the old region returns after being idle before its loss",
       test_return_after_idling, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "old-region-returns-flushing", "rows of an interrupted flush do not enter another timeline",
+      test_return_after_partial_flush, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "old-region-returns-full", "demotion backs off while the archive or the disk is full",
       test_return_without_space, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "old-region-writes", "the old cluster is fenced within seconds of a failover",

@@ -557,8 +557,11 @@ static enum etcd_error apply_while_full(const Holdfastpb__Command *command, cons
     struct command_reply reply = { .arena = &rig.arena };
     enum machine_err err;
     while ((err = machine_rig_slice(&rig, command, &reply)) == MACHINE_MORE) {
-        if (machine_may_spill(rig.machine))
+        if (machine_may_spill(rig.machine)) {
             machine_rig_flush(&rig);
+            const struct store_state *published = store_published(rig.store.store);
+            cr_assert_eq(published->unpublished_index, published->applied.index + 1);
+        }
         cr_assert_neq(check_access(client, &make_put(&rig.arena, "a", "v")->base),
                       ETCD_E_USER_EMPTY);
     }
