@@ -30,7 +30,7 @@ def blocked(backup):
     with Cluster(1, flags=flags) as cluster:
         cluster.start()
         node = cluster.nodes[0]
-        for i in range(12):
+        for i in range(24):  # each is stored in half its size
             put(node, f"k{i}")
         wait_archived(cluster)
         node.kill()
