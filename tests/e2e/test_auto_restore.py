@@ -9,7 +9,7 @@ import signal
 import pytest
 
 from harness import layout
-from harness.backup import BUMP, RECIPIENT, records, restore_member, wait_archived
+from harness.backup import BUMP, RECIPIENT, copy_archive, records, restore_member, wait_archived
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, revision_of, wait_until
 from harness.membership import EXIT_USAGE, get, listed_urls, members, put
 from harness.witness import witness_add
@@ -262,7 +262,7 @@ def test_the_other_volumes_are_lost_while_a_member_rejoins(backup, tmp_path_fact
             wait_archived(cluster)
             leader = leader_of(cluster)
             leader.signal(signal.SIGSTOP)
-            shutil.copytree(backup.root, copy, dirs_exist_ok=True)
+            copy_archive(backup.root, copy)
             leader.signal(signal.SIGCONT)
 
     with Cluster(3, flags_for(backup)) as cluster:
