@@ -31,7 +31,7 @@ struct disk_space {
     struct io_job job;
     bool is_measuring;
     int64_t measured_bytes;                        /* written by the job */
-    int64_t free_bytes;                            /* last measurement, for the event loop */
+    int64_t free_bytes;                            /* last measurement, for the loop; -1: unknown */
     uint64_t (*measure_old)(const char *data_dir); /* see old_data.h; NULL: not measured */
     uint64_t old_bytes_found;
     uint64_t old_bytes;      /* last measurement, for the event loop */
