@@ -78,6 +78,7 @@ struct node_options node_settings_of(const struct daemon_options *d)
         .has_witness = o->witness[0] != '\0',
         .token_hash = checksum(slice_of_text(o->initial_cluster_token), 0),
         .bootstraps_with_majority = o->bootstrap_with_majority,
+        .requires_auth = o->require_auth,
         .root_password_hash = o->root_password_hash,
         .lifecycle = lifecycle_flags_of(o),
         .has_source = o->standby_of[0] != '\0',

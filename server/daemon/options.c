@@ -555,8 +555,7 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
     normalise(o);
     return read_discovery(o, error) && set_derived_defaults(o, error) && check(o, error) &&
            read_log_level(o, error) && read_standby(o, error) && read_recovery(o, error) &&
-           read_audit(o, error) && options_read_space(o, error) &&
-           options_read_root_password(o, error);
+           read_audit(o, error) && options_read_space(o, error) && options_read_auth(o, error);
 }
 
 bool options_load(struct options *o, const char *path, struct error *error)

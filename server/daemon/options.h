@@ -122,6 +122,7 @@ struct options {
     const char *auth_token; /* as given; parsed by auth_token.c */
     uint64_t auth_token_ttl_s;
     uint64_t bcrypt_cost;
+    bool require_auth; /* also set by root_password_file */
     const char *root_password_file;
     char root_password_hash[PASSWORD_HASH_BYTES + 1]; /* of that file; "": none */
     const char *quota_text;                           /* as given; parsed by options_space.c */

@@ -44,8 +44,8 @@ void options_warn(struct options *o, const char *text);
 /* Reads a YAML mapping with flag names as keys (etcd's configuration file). */
 bool options_read_file(struct options *o, const char *path, struct error *error);
 
-/* options_password.c */
-bool options_read_root_password(struct options *o, struct error *error);
+/* options_auth.c */
+bool options_read_auth(struct options *o, struct error *error);
 
 /* options_space.c */
 bool options_read_space(struct options *o, struct error *error);

@@ -161,9 +161,9 @@ static const struct flag *const flags[] = {
            "set"),
     OPTION(standby_of, "standby-of", FLAG_TEXT, "",
            "run as a standby of another cluster, given by its peer URLs or its repository URL"),
-    OPTION(
-        standby_allow_no_auth, "standby-allow-no-auth", FLAG_BOOL, "false",
-        "with --backup-keys, let a standby or fork serve clients while authentication is disabled"),
+    OPTION(standby_allow_no_auth, "standby-allow-no-auth", FLAG_BOOL, "false",
+           "with --backup-keys or --require-auth, let a standby or fork serve clients while "
+           "authentication is disabled"),
     OPTION(
         stop_at, "stop-at", FLAG_TEXT, "",
         "with --standby-of, serve one state: a time, \"10m ago\", a revision or a restore point"),
@@ -233,8 +233,10 @@ static const struct flag *const flags[] = {
            "auth token type: simple, or jwt,sign-method=…,priv-key=…,pub-key=…,ttl=…"),
     CLAMPED(auth_token_ttl_s, "auth-token-ttl", FLAG_UINT, "300",
             "seconds after which an unused simple token expires", .min = 1, .max = UINT32_MAX),
+    OPTION(require_auth, "require-auth", FLAG_BOOL, "false",
+           "enable authentication before serving clients; root then needs a client certificate"),
     OPTION(root_password_file, "initial-root-password-file", FLAG_TEXT, "",
-           "enable authentication with this password for root, and serve no clients until then"),
+           "like --require-auth, but root gets the password in this file"),
     OPTION(bcrypt_cost, "bcrypt-cost", FLAG_UINT, "10",
            "bcrypt cost for hashing passwords; each increment doubles the time", .max = UINT64_MAX),
 

@@ -27,7 +27,8 @@ struct start_mode role_options_start_mode(const struct node_record *r, const str
 {
     bool force = flags->force_new_cluster;
     bool rolls_forward = force && flags->backup_repositories.count > 0;
-    bool requires_auth = flags->backup_keys[0] != '\0' && !flags->standby_allow_no_auth;
+    bool requires_auth =
+        (flags->require_auth || flags->backup_keys[0] != '\0') && !flags->standby_allow_no_auth;
     if (flags->fork_of[0] != '\0')
         return (struct start_mode){ .kind = START_FORK, .read_only = { requires_auth } };
     if (r->state == STATE_STANDBY && flags->standby_of[0] != '\0' && !force)

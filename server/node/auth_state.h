@@ -17,8 +17,8 @@
  * An attacker who can write to a repository needs no key to disable authentication: deleting the
  * files that enabled it is enough. With requires_auth (start_mode.h), a standby or fork therefore
  * rejects clients while its applied state has authentication disabled (node_auth_refusal), even
- * though that state is known. So does a member with --initial-root-password-file, until it has
- * enabled authentication (server/cluster/root_user.h).
+ * though that state is known. So does a member with --require-auth, until it has enabled
+ * authentication (server/cluster/root_user.h).
  *
  * A known state can become untrusted. A member that is NODE_SUSPECT (node.h) authorises no
  * requests, not even to disarm its CORRUPT alarm. Nor does a standby that learns that the cluster

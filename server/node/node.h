@@ -57,7 +57,8 @@ struct node_options {
     bool may_restore;               /* --if-empty=restore applies to this node */
     bool only_joins;                /* blank, under a provisional identity; it never bootstraps */
     bool bootstraps_with_majority;  /* of the initial members, instead of all */
-    const char *root_password_hash; /* for cluster/root_user.h; borrowed; "": none */
+    bool requires_auth;             /* as a member, it enables that (cluster/root_user.h) */
+    const char *root_password_hash; /* which root then gets; borrowed; "": none */
     const char *incident_exclude;   /* comma-separated prefixes; borrowed */
     struct lifecycle_flags lifecycle;
     bool has_source; /* --standby-of */

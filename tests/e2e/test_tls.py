@@ -17,8 +17,8 @@ def an_authority(tmp_path):
     return Authority(str(tmp_path))
 
 
-def ctl(node, *arguments, check=True, env=None):
-    return run(["etcdctl", f"--endpoints={node.client_url}", *arguments], check=check,
+def ctl(node, *arguments, env=None, **options):
+    return run(["etcdctl", f"--endpoints={node.client_url}", *arguments], **options,
                env={"ETCDCTL_API": "3", **(env or {})})
 
 
@@ -128,6 +128,20 @@ def test_a_user_logs_in_with_a_password(authority):
         assert b"authentication failed" in ctl(node, ca, "--user=root:guess", "get", "key", check=False).stderr
         assert b"user name is empty" in ctl(node, ca, "get", "key", check=False).stderr
         node.stop()
+
+
+def test_require_auth_admits_root_only_by_certificate(authority):
+    flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", authority.cert, "--bcrypt-cost=4",
+                         "--require-auth")
+    root, ann = ([f"--cacert={authority.cert}", f"--cert={cert}", f"--key={key}"]
+                 for cert, key in map(authority.sign, ["root", "ann"]))
+    with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
+        node = cluster.start().nodes[0]
+        assert b"permission denied" in ctl(node, *ann, "get", "a", check=False).stderr
+        ctl(node, *root, "user", "passwd", "root", "--interactive=false", stdin=b"secret\n")
+        ctl(node, *ann, "--user=root:secret", "auth", "disable")
+        assert b"authentication failed" in ctl(node, *ann, "--user=root:secret", "get", "a", check=False).stderr
+        ctl(node, *root, "put", "a", "b")
 
 
 def test_a_certificate_names_a_user(authority):

@@ -1,4 +1,4 @@
-/* Members that enable authentication themselves (--initial-root-password-file). */
+/* Members that enable authentication themselves (--require-auth). */
 #include "auth.pb-c.h"
 #include "server/auth/password.h"
 #include "server/node/inspect.h"
@@ -10,11 +10,14 @@ enum { STEP_US = 50, STEPS_MAX = 200000 };
 static char root[] = AUTH_ROOT; /* also the password with which scenario_login logs in */
 static char other[] = "other";
 
+/* An empty password stands for --require-auth alone. */
 static void flag_set(struct scenario_run *s, uint32_t node, const char *password)
 {
     const uint8_t salt[PASSWORD_SALT_BYTES] = { (uint8_t)node };
     char *hash = scenario_host(s, node)->flags.root_password_hash;
-    scenario_expect(s, password_hash(password, PASSWORD_COST_MIN, salt, hash), "cannot hash");
+    scenario_host(s, node)->flags.require_auth = true;
+    if (password[0] != '\0')
+        scenario_expect(s, password_hash(password, PASSWORD_COST_MIN, salt, hash), "cannot hash");
 }
 
 static void call(struct scenario_run *s, uint32_t node, const char *path,
@@ -40,7 +43,7 @@ static void restart_with_flag(struct scenario_run *s, uint32_t node, const char 
     scenario_start_node(s, node);
 }
 
-static void expect_secured(struct scenario_run *s)
+static void expect_closed(struct scenario_run *s)
 {
     scenario_heal(s);
     scenario_reconnect(s);
@@ -49,6 +52,11 @@ static void expect_secured(struct scenario_run *s)
         const struct scenario_response *a = scenario_await(s, scenario_begin_put(s, i, "k", ""));
         scenario_expect(s, strstr(a->text, "user name is empty"), "an anonymous put: %s", a->text);
     }
+}
+
+static void expect_secured(struct scenario_run *s)
+{
+    expect_closed(s);
     scenario_login(s, scenario_leader(s), true);
     scenario_put(s, scenario_leader(s), "k", "root's");
 }
@@ -83,6 +91,31 @@ static void test_enabled_by_a_follower(struct scenario_run *s)
     expect_secured(s);
 }
 
+static void expect_no_login(struct scenario_run *s, char *password)
+{
+    Etcdserverpb__AuthenticateRequest login = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    login.name = root;
+    login.password = password;
+    const struct scenario_response *a = scenario_await(
+        s, scenario_begin(s, scenario_leader(s), "/etcdserverpb.Auth/Authenticate", &login.base));
+    scenario_expect(s, strstr(a->text, "authentication failed"), "login with '%s': %s", password,
+                    a->text);
+}
+
+/* In some runs, a client has created root while the cluster was open. */
+static void test_root_without_password(struct scenario_run *s)
+{
+    static char empty[] = "";
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    if (prng_below(&s->rng, 4) > 0)
+        root_add(s, leader, other);
+    restart_with_flag(s, scenario_other(s, leader, leader), empty);
+    expect_closed(s);
+    expect_no_login(s, other);
+    expect_no_login(s, empty);
+}
+
 /* The proposal that sets root's password arrives after the operator has enabled authentication. */
 static void test_late_password(struct scenario_run *s)
 {
@@ -113,6 +146,8 @@ const struct scenario scenarios_of_root_user[] = {
       test_closed_from_the_start, .nodes = 3 },
     { "enabled-by-a-follower", "one member with an initial root password enables authentication",
       test_enabled_by_a_follower, .nodes = 3 },
+    { "root-without-password", "with --require-auth alone, no password logs in as root",
+      test_root_without_password, .nodes = 3 },
     { "late-password", "the initial password never replaces one that is in force",
       test_late_password, .nodes = 3 },
     { 0 },

@@ -49,6 +49,17 @@ Test(options, defaults_match_etcd)
     cr_assert_eq(o.warning_count, 0);
 }
 
+Test(options, require_auth_needs_a_way_for_root_to_authenticate)
+{
+    static const char https[] = "--listen-client-urls=http://h:1,https://h:2";
+    char *environment[] = { "ETCD_REQUIRE_AUTH=true", NULL };
+    cr_assert(parse_with("--client-cert-auth", https, environment), "%s", error.message);
+    cr_assert(o.require_auth);
+    cr_assert_not(parse_with("--client-cert-auth", NULL, environment));
+    cr_assert_not(parse_with(https, NULL, environment));
+    cr_assert(strstr(error.message, "--require-auth would lock out"), "%s", error.message);
+}
+
 Test(options, defaults_follow_the_name)
 {
     cr_assert(parse("--name=n1", "--initial-advertise-peer-urls=http://h:1"));

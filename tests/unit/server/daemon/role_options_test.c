@@ -49,3 +49,12 @@ Test(role_options, a_standby_with_backup_keys_requires_authentication)
     flags.standby_allow_no_auth = true;
     cr_assert_not(role_options_start_mode(&record, &flags, &group).read_only.requires_auth);
 }
+
+Test(role_options, a_standby_honours_require_auth)
+{
+    const struct node_record record = { .state = STATE_STANDBY };
+    struct options flags = { .standby_of = "file:///a", .fork_of = "", .backup_keys = "" };
+    cr_assert_not(role_options_start_mode(&record, &flags, &group).read_only.requires_auth);
+    flags.require_auth = true;
+    cr_assert(role_options_start_mode(&record, &flags, &group).read_only.requires_auth);
+}

@@ -1,4 +1,4 @@
-/* Reads --initial-root-password-file. Only the password's hash is kept. */
+/* Reads --require-auth and --initial-root-password-file. Only the password's hash is kept. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -6,6 +6,7 @@
 
 #include <openssl/crypto.h>
 
+#include "rpc/wire/addr.h"
 #include "server/daemon/options_internal.h"
 
 /* The longest password, a line ending, a byte that reveals a longer file, and the NUL. */
@@ -31,12 +32,10 @@ static bool password_read(const char *path, char ret_text[TEXT_BYTES], struct er
     return true;
 }
 
-bool options_read_root_password(struct options *o, struct error *error)
+static bool root_password_hash(struct options *o, struct error *error)
 {
     char text[TEXT_BYTES];
     uint8_t salt[PASSWORD_SALT_BYTES];
-    if (o->root_password_file[0] == '\0')
-        return true;
     bool ok = password_read(o->root_password_file, text, error);
     if (ok && (getrandom(salt, sizeof salt, 0) != sizeof salt ||
                !password_hash(text, (uint32_t)o->bcrypt_cost, salt, o->root_password_hash)))
@@ -45,4 +44,27 @@ bool options_read_root_password(struct options *o, struct error *error)
     if (!ok)
         error_wrap(error, "--initial-root-password-file");
     return ok;
+}
+
+static bool has_certificate_users(const struct options *o)
+{
+    for (size_t i = 0; i < o->listen_client_urls.count; i++) {
+        struct addr_url url;
+        const char *why;
+        if (addr_parse_url(slice_of_text(o->listen_client_urls.texts[i]), &url, &why) && url.tls)
+            return o->client_tls.client_cert_auth;
+    }
+    return false;
+}
+
+bool options_read_auth(struct options *o, struct error *error)
+{
+    if (o->root_password_file[0] != '\0') {
+        o->require_auth = true;
+        return root_password_hash(o, error);
+    }
+    return !o->require_auth || has_certificate_users(o) ||
+           error_set(error, "--require-auth would lock out every client: set --client-cert-auth "
+                            "with an https URL in --listen-client-urls, or set "
+                            "--initial-root-password-file");
 }
