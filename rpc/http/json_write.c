@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "base/bytes.h"
 #include "base/utf8.h"
 #include "base/varint.h"
 
@@ -83,7 +84,7 @@ static void put_number(struct buffer *out, const ProtobufCFieldDescriptor *field
         buffer_add_format(out, "\"%s\"", value->name);
     else if (field->type == PROTOBUF_C_TYPE_INT64)
         buffer_add_format(out, "\"%" PRId64 "\"", (int64_t)number);
-    else if (field->type == PROTOBUF_C_TYPE_UINT64)
+    else if (field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64)
         buffer_add_format(out, "\"%" PRIu64 "\"", number);
     else if (field->type == PROTOBUF_C_TYPE_UINT32)
         buffer_add_format(out, "%" PRIu32, (uint32_t)number);
@@ -188,17 +189,29 @@ static bool is_omitted(const ProtobufCFieldDescriptor *field, uint64_t number_or
     return !(field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF);
 }
 
+enum { VARINT = 0, FIXED64 = 1, LENGTH_DELIMITED = 2 };
+
+/* Reads what follows a tag. Returns the position after it, or NULL if it is invalid. */
+static const uint8_t *number_get(const uint8_t *at, const uint8_t *end, uint64_t tag,
+                                 uint64_t *ret_number)
+{
+    if ((tag & 7) == VARINT || (tag & 7) == LENGTH_DELIMITED)
+        return varint_get(at, end, ret_number);
+    if ((tag & 7) != FIXED64 || end - at < 8)
+        return NULL;
+    *ret_number = get_le64(at);
+    return at + 8;
+}
+
 static void next_field(struct json_write *w, struct buffer *out)
 {
-    enum { VARINT = 0, LENGTH_DELIMITED = 2 };
     struct json_level *level = top(w);
     uint64_t tag = 0;
     uint64_t number = 0; /* or the size of the bytes that follow */
     w->at = varint_get(w->at, level->end, &tag);
-    const uint8_t *after = w->at ? varint_get(w->at, level->end, &number) : NULL;
+    const uint8_t *after = w->at ? number_get(w->at, level->end, tag, &number) : NULL;
     bool has_size = (tag & 7) == LENGTH_DELIMITED;
-    if (!after || (!has_size && (tag & 7) != VARINT) ||
-        (has_size && number > (uint64_t)(level->end - after))) {
+    if (!after || (has_size && number > (uint64_t)(level->end - after))) {
         w->is_bad = true;
         return;
     }

@@ -10,7 +10,7 @@
  * Owner:    the caller owns the writer and the message's bytes.
  * Thread:   any.
  * Bounds:   messages nest up to JSON_WRITE_DEPTH_MAX. A step writes at most JSON_STEP_BYTES.
- * Types:    as in json_read.h. */
+ * Types:    as in json_read.h, and fixed64 unless it is repeated. */
 #ifndef RPC_HTTP_JSON_WRITE_H
 #define RPC_HTTP_JSON_WRITE_H
 

@@ -60,17 +60,23 @@ struct wire_filter *tls_filter(struct tls *t); /* returns NULL if `t` is NULL */
 
 const struct tls_counters *tls_counters(const struct tls *t);
 
-enum tls_expiry {
-    TLS_EXPIRY_CERT, /* the earliest among the certificates in cert_file and dial_cert_file */
-    TLS_EXPIRY_CA,   /* the earliest among the certificates in ca_file */
-    TLS_EXPIRY_CRL,  /* the earliest nextUpdate among the CRLs in crl_file */
-    TLS_EXPIRY_COUNT,
-};
+enum tls_file { TLS_FILE_CERT, TLS_FILE_CA, TLS_FILE_CRL, TLS_FILE_COUNT };
 
 #define TLS_NO_EXPIRY INT64_MAX
 
-/* Returns the whole days until that expiry, or -1 if it has passed. Returns TLS_NO_EXPIRY if the
- * file is not configured or has no such date. */
-int64_t tls_days_left(const struct tls *t, enum tls_expiry which);
+/* What is loaded from a file. The expiry of TLS_FILE_CERT also covers dial_cert_file. */
+struct tls_file_status {
+    bool is_loaded; /* false: the file is not configured */
+    uint64_t digest;
+    /* Whole days until the earliest expiry or nextUpdate: -1 if it has passed, and TLS_NO_EXPIRY if
+     * there is none. */
+    int64_t days_left;
+};
+
+struct tls_file_status tls_file_status(const struct tls *t, enum tls_file which); /* accepts NULL */
+
+/* Computes the digest that a filter reports once it has loaded this PEM file of certificates or
+ * CRLs. It is derived from their SHA-256 hashes, and ignores their order and formatting. Blocks. */
+bool tls_file_digest(const char *path, uint64_t *ret_digest, struct error *error) MUST_USE;
 
 #endif

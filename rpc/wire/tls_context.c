@@ -24,7 +24,7 @@ static bool is_configured(const char *text)
     return text && text[0] != '\0';
 }
 
-static bool openssl_error(struct error *detail, const char *what, const char *file)
+bool tls_openssl_error(struct error *detail, const char *what, const char *file)
 {
     char reason[160] = "out of memory";
     unsigned long error = ERR_peek_last_error();
@@ -191,14 +191,14 @@ static bool crls_read(struct rules *rules, const char *file, struct error *error
     rules->crls = sk_X509_CRL_new_null();
     BIO *in = rules->crls ? BIO_new_file(file, "rb") : NULL;
     if (!in)
-        return openssl_error(error, "cannot read the revocation list", file);
+        return tls_openssl_error(error, "cannot read the revocation list", file);
     bool ok = crls_read_pem(rules->crls, in);
     if (ok && sk_X509_CRL_num(rules->crls) == 0)
         ok = crls_read_der(rules->crls, in);
     BIO_free(in);
     if (ok && sk_X509_CRL_num(rules->crls) == 0)
         return error_set(error, "the revocation list file %s is empty", file);
-    return ok || openssl_error(error, "invalid PEM or DER revocation list in", file);
+    return ok || tls_openssl_error(error, "invalid PEM or DER revocation list in", file);
 }
 
 /* The process-wide ex_data index under which an SSL_CTX stores its rules. */
@@ -216,7 +216,7 @@ static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *
     struct rules *rules = calloc(1, sizeof *rules);
     if (!rules || SSL_CTX_set_ex_data(ctx, rules_index, rules) != 1) {
         free(rules);
-        return openssl_error(error, "cannot initialize", "TLS");
+        return tls_openssl_error(error, "cannot initialize", "TLS");
     }
     rules->allowed_cns = s->allowed_cns;
     rules->allowed_hostnames = s->allowed_hostnames;
@@ -265,18 +265,18 @@ static bool ciphers_set(SSL_CTX *ctx, const char *names, struct error *error)
         at += size + (at[size] == ',');
     }
     if (list.has_overflowed)
-        return openssl_error(error, "too many cipher suites in", names);
+        return tls_openssl_error(error, "too many cipher suites in", names);
     return SSL_CTX_set_cipher_list(ctx, list.size > 0 ? storage : DEFAULT_CIPHERS) == 1 ||
-           openssl_error(error, "no usable cipher suite in", names);
+           tls_openssl_error(error, "no usable cipher suite in", names);
 }
 
 static bool cert_set(SSL_CTX *ctx, const char *cert_file, const char *key_file, struct error *error)
 {
     if (SSL_CTX_use_certificate_chain_file(ctx, cert_file) != 1)
-        return openssl_error(error, "cannot load the certificate", cert_file);
+        return tls_openssl_error(error, "cannot load the certificate", cert_file);
     if (SSL_CTX_use_PrivateKey_file(ctx, key_file, SSL_FILETYPE_PEM) != 1 ||
         SSL_CTX_check_private_key(ctx) != 1)
-        return openssl_error(error, "cannot load the key", key_file);
+        return tls_openssl_error(error, "cannot load the key", key_file);
     return true;
 }
 
@@ -290,9 +290,9 @@ static bool ca_certs_set(SSL_CTX *ctx, const char *ca_file, struct error *error)
     if (!is_configured(ca_file))
         return (SSL_CTX_set_default_verify_file(ctx) == 1 &&
                 SSL_CTX_set_default_verify_dir(ctx) == 1) ||
-               openssl_error(error, "cannot load CA certificates from", "the system");
+               tls_openssl_error(error, "cannot load CA certificates from", "the system");
     return SSL_CTX_load_verify_locations(ctx, ca_file, NULL) == 1 ||
-           openssl_error(error, "cannot load CA certificates from", ca_file);
+           tls_openssl_error(error, "cannot load CA certificates from", ca_file);
 }
 
 /* Enables the same groups as Go, plus X448. OpenSSL's default includes finite-field groups, which
@@ -304,7 +304,7 @@ static bool groups_set(SSL_CTX *ctx, struct error *error)
     ERR_clear_error();
     return SSL_CTX_set1_groups_list(ctx, "X25519:P-256:X448:P-384:P-521") == 1 ||
            SSL_CTX_set1_groups_list(ctx, "P-256:P-384:P-521") == 1 || /* FIPS */
-           openssl_error(error, "cannot initialize", "TLS");
+           tls_openssl_error(error, "cannot initialize", "TLS");
 }
 
 static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings *s,
@@ -312,7 +312,7 @@ static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings 
 {
     SSL_CTX *ctx = SSL_CTX_new(method);
     if (!ctx) {
-        openssl_error(error, "cannot initialize", "TLS");
+        tls_openssl_error(error, "cannot initialize", "TLS");
         return NULL;
     }
     /* The certificate file contains the whole chain to send. Without SSL_MODE_NO_AUTO_CHAIN,
@@ -413,7 +413,7 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct erro
     if (SSL_CTX_set_session_id_context(ctx, id, sizeof id - 1) != 1 ||
         SSL_CTX_set_num_tickets(ctx, 1) != 1 ||
         SSL_CTX_set_session_ticket_cb(ctx, ticket_issue, ticket_check, NULL) != 1)
-        return openssl_error(error, "cannot initialize", "TLS");
+        return tls_openssl_error(error, "cannot initialize", "TLS");
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_max_cert_list(ctx, TLS_CHAIN_BYTES_MAX);
     SSL_CTX_set_client_hello_cb(ctx, on_client_hello, NULL);
@@ -432,7 +432,7 @@ static bool dialled_set(SSL_CTX *ctx, const struct tls_settings *s, struct error
 {
     static const unsigned char h2[] = "\x02h2";
     if (s->http_alpn && SSL_CTX_set_alpn_protos(ctx, h2, sizeof h2 - 1) != 0)
-        return openssl_error(error, "cannot initialize", "TLS");
+        return tls_openssl_error(error, "cannot initialize", "TLS");
     if (!s->skip_verify)
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
     if (is_configured(s->dial_cert_file))
@@ -442,51 +442,42 @@ static bool dialled_set(SSL_CTX *ctx, const struct tls_settings *s, struct error
 
 /* ---- loading ---- */
 
-/* Lowers *expires_s to `date`, unless that is NULL. An unreadable date counts as expired. */
-static void expiry_lower(int64_t *expires_s, const ASN1_TIME *date)
-{
-    if (!date)
-        return;
-    int days, seconds;
-    ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
-    bool is_known = epoch && ASN1_TIME_diff(&days, &seconds, epoch, date) == 1;
-    ASN1_TIME_free(epoch);
-    int64_t date_s = is_known ? (int64_t)days * 86400 + seconds : 0;
-    if (date_s < *expires_s)
-        *expires_s = date_s;
-}
-
 /* `ctx` may be NULL, or have no certificate. */
-static int64_t chain_expiry_s(SSL_CTX *ctx)
+static void chain_summarize(struct tls_summary *summary, SSL_CTX *ctx)
 {
-    int64_t expires_s = TLS_NO_EXPIRY;
     STACK_OF(X509) *chain = NULL;
-    const X509 *leaf = ctx ? SSL_CTX_get0_certificate(ctx) : NULL;
-    if (!leaf)
-        return expires_s;
-    expiry_lower(&expires_s, X509_get0_notAfter(leaf));
+    if (!ctx)
+        return;
+    tls_summary_add_cert(summary, SSL_CTX_get0_certificate(ctx));
     SSL_CTX_get0_chain_certs(ctx, &chain);
     for (int i = 0; i < sk_X509_num(chain); i++)
-        expiry_lower(&expires_s, X509_get0_notAfter(sk_X509_value(chain, i)));
-    return expires_s;
+        tls_summary_add_cert(summary, sk_X509_value(chain, i));
 }
 
-static void expiries_read(struct tls_contexts *c, const struct tls_settings *s)
+/* Describes the contexts rather than the files, which may have changed again. */
+static bool contexts_summarize(struct tls_contexts *c, const struct tls_settings *s,
+                               struct error *error)
 {
-    for (size_t i = 0; i < TLS_EXPIRY_COUNT; i++)
-        c->expires_s[i] = TLS_NO_EXPIRY;
-    int64_t accepted_s = chain_expiry_s(c->accepted), dialled_s = chain_expiry_s(c->dialled);
-    c->dial_cert_expires_first = is_configured(s->dial_cert_file) && dialled_s < accepted_s;
-    c->expires_s[TLS_EXPIRY_CERT] = dialled_s < accepted_s ? dialled_s : accepted_s;
+    struct tls_summary *files = c->files, dialled;
+    for (size_t i = 0; i < TLS_FILE_COUNT; i++)
+        tls_summary_init(&files[i]);
+    tls_summary_init(&dialled);
+    chain_summarize(&files[TLS_FILE_CERT], c->accepted);
+    chain_summarize(&dialled, c->dialled);
+    c->dial_cert_expires_first = dialled.expires_s < files[TLS_FILE_CERT].expires_s;
+    if (c->dial_cert_expires_first)
+        files[TLS_FILE_CERT].expires_s = dialled.expires_s;
     STACK_OF(X509_OBJECT) *trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(c->dialled));
-    for (int i = 0; is_configured(s->ca_file) && i < sk_X509_OBJECT_num(trusted); i++) {
-        const X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i));
-        expiry_lower(&c->expires_s[TLS_EXPIRY_CA], ca ? X509_get0_notAfter(ca) : NULL);
-    }
+    for (int i = 0; is_configured(s->ca_file) && i < sk_X509_OBJECT_num(trusted); i++)
+        tls_summary_add_cert(&files[TLS_FILE_CA],
+                             X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i)));
     const struct rules *rules = SSL_CTX_get_ex_data(c->dialled, rules_index);
     for (int i = 0; i < sk_X509_CRL_num(rules->crls); i++)
-        expiry_lower(&c->expires_s[TLS_EXPIRY_CRL],
-                     X509_CRL_get0_nextUpdate(sk_X509_CRL_value(rules->crls, i)));
+        tls_summary_add_crl(&files[TLS_FILE_CRL], sk_X509_CRL_value(rules->crls, i));
+    bool is_ok = tls_summary_finish(&dialled, error);
+    for (size_t i = 0; i < TLS_FILE_COUNT; i++)
+        is_ok &= tls_summary_finish(&files[i], error);
+    return is_ok;
 }
 
 bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settings,
@@ -500,10 +491,9 @@ bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settin
             goto fail;
     }
     c->dialled = context_new(TLS_client_method(), settings, error);
-    if (c->dialled && dialled_set(c->dialled, settings, error)) {
-        expiries_read(c, settings);
+    if (c->dialled && dialled_set(c->dialled, settings, error) &&
+        contexts_summarize(c, settings, error))
         return true;
-    }
 fail:
     tls_contexts_free(c);
     return false;

@@ -1,5 +1,5 @@
-/* tls_internal.h: shared by tls.c (the filter), tls_context.c (loading the files) and tls_files.c
- * (reloading them when they change). */
+/* tls_internal.h: shared by tls.c (the filter), tls_context.c (loading the files), tls_summary.c
+ * (describing them) and tls_files.c (reloading them when they change). */
 #ifndef RPC_WIRE_TLS_INTERNAL_H
 #define RPC_WIRE_TLS_INTERNAL_H
 
@@ -7,22 +7,40 @@
 #include <openssl/x509v3.h>
 #include <pthread.h>
 
+#include "base/buffer.h"
 #include "base/error.h"
 #include "base/log_limit.h"
 #include "rpc/wire/tls.h"
 
-enum { TLS_FILES_MAX = 6, TLS_NAME_BYTES = 256 };
+enum { TLS_FILES_MAX = 6, TLS_NAME_BYTES = 256, TLS_DAY_S = 86400 };
 
 /* Host names are matched as in Go. The common name is ignored, since a client's is a user name. */
 enum {
     TLS_HOST_FLAGS = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS
 };
 
+/* The certificates or CRLs of one file. */
+struct tls_summary {
+    size_t count;
+    uint64_t digest;
+    int64_t expires_s;    /* the earliest, in Unix time, or TLS_NO_EXPIRY */
+    struct buffer hashes; /* until tls_summary_finish */
+    bool has_failed;
+};
+
+void tls_summary_init(struct tls_summary *s);
+void tls_summary_add_cert(struct tls_summary *s, const X509 *cert);   /* accepts NULL */
+void tls_summary_add_crl(struct tls_summary *s, const X509_CRL *crl); /* likewise */
+bool tls_summary_finish(struct tls_summary *s, struct error *error) MUST_USE;
+
+/* Sets the error to "WHAT FILE: " and OpenSSL's reason, and returns false. */
+bool tls_openssl_error(struct error *detail, const char *what, const char *file);
+
 /* The result of loading the files once. */
 struct tls_contexts {
     SSL_CTX *accepted;
     SSL_CTX *dialled;
-    int64_t expires_s[TLS_EXPIRY_COUNT]; /* Unix time, or TLS_NO_EXPIRY */
+    struct tls_summary files[TLS_FILE_COUNT];
     bool dial_cert_expires_first;
 };
 

@@ -831,9 +831,9 @@ static void write_identity(FILE *out, const struct monitor *p, const struct valu
 }
 
 static void write_days_left(FILE *out, const char *name, const char *of, const struct tls *tls,
-                            enum tls_expiry which)
+                            enum tls_file which)
 {
-    int64_t days = tls ? tls_days_left(tls, which) : TLS_NO_EXPIRY;
+    int64_t days = tls_file_status(tls, which).days_left;
     if (days != TLS_NO_EXPIRY)
         fprintf(out, "%s{of=\"%s\"} %" PRId64 "\n", name, of, days);
 }
@@ -843,18 +843,18 @@ static void write_tls(FILE *out, const struct monitor *p)
     static const struct {
         const char *name;
         const char *help;
-    } expiries[TLS_EXPIRY_COUNT] = {
-        [TLS_EXPIRY_CERT] = { "holdfast_tls_certificate_days_left",
-                              "Days until the first certificate in use expires, including "
-                              "intermediates; negative if one has expired." },
-        [TLS_EXPIRY_CA] = { "holdfast_tls_ca_days_left", "Days until the first trusted CA expires; "
-                                                         "negative if one has expired." },
-        [TLS_EXPIRY_CRL] = { "holdfast_tls_crl_days_left", "Days until the first CRL is due for an "
-                                                           "update; negative if one is overdue." },
+    } expiries[TLS_FILE_COUNT] = {
+        [TLS_FILE_CERT] = { "holdfast_tls_certificate_days_left",
+                            "Days until the first certificate in use expires, including "
+                            "intermediates; negative if one has expired." },
+        [TLS_FILE_CA] = { "holdfast_tls_ca_days_left", "Days until the first trusted CA expires; "
+                                                       "negative if one has expired." },
+        [TLS_FILE_CRL] = { "holdfast_tls_crl_days_left", "Days until the first CRL is due for an "
+                                                         "update; negative if one is overdue." },
     };
     if (!p->tls_clients && !p->tls_members)
         return;
-    for (enum tls_expiry i = 0; i < TLS_EXPIRY_COUNT; i++) {
+    for (enum tls_file i = 0; i < TLS_FILE_COUNT; i++) {
         metrics_write_help(out, expiries[i].name, "gauge", expiries[i].help);
         write_days_left(out, expiries[i].name, "clients", p->tls_clients, i);
         write_days_left(out, expiries[i].name, "members", p->tls_members, i);

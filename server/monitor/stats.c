@@ -222,17 +222,18 @@ static bool fill_view(const struct monitor *p, struct arena *a, Holdfastpb__Memb
     return true;
 }
 
-static bool fill_expiry(const struct tls *tls, enum tls_expiry which, struct arena *a,
-                        Holdfastpb__CertificateStats **ret_stats)
+static bool fill_tls_file(const struct tls *tls, enum tls_file which, struct arena *a,
+                          Holdfastpb__CertificateStats **ret_stats)
 {
-    int64_t days_left = tls ? tls_days_left(tls, which) : TLS_NO_EXPIRY;
-    if (days_left == TLS_NO_EXPIRY)
+    struct tls_file_status status = tls_file_status(tls, which);
+    if (!status.is_loaded)
         return true;
     Holdfastpb__CertificateStats *stats = arena_alloc(a, sizeof *stats);
     if (!stats)
         return false;
     holdfastpb__certificate_stats__init(stats);
-    stats->days_left = days_left;
+    stats->days_left = status.days_left;
+    stats->digest = status.digest;
     *ret_stats = stats;
     return true;
 }
@@ -243,12 +244,12 @@ static bool fill_tls(const struct monitor *p, struct arena *a, Holdfastpb__Membe
     if (!to->tls)
         return false;
     holdfastpb__tls_stats__init(to->tls);
-    return fill_expiry(p->tls_clients, TLS_EXPIRY_CERT, a, &to->tls->clients) &&
-           fill_expiry(p->tls_members, TLS_EXPIRY_CERT, a, &to->tls->peers) &&
-           fill_expiry(p->tls_clients, TLS_EXPIRY_CA, a, &to->tls->clients_ca) &&
-           fill_expiry(p->tls_members, TLS_EXPIRY_CA, a, &to->tls->peers_ca) &&
-           fill_expiry(p->tls_clients, TLS_EXPIRY_CRL, a, &to->tls->clients_crl) &&
-           fill_expiry(p->tls_members, TLS_EXPIRY_CRL, a, &to->tls->peers_crl);
+    return fill_tls_file(p->tls_clients, TLS_FILE_CERT, a, &to->tls->clients) &&
+           fill_tls_file(p->tls_members, TLS_FILE_CERT, a, &to->tls->peers) &&
+           fill_tls_file(p->tls_clients, TLS_FILE_CA, a, &to->tls->clients_ca) &&
+           fill_tls_file(p->tls_members, TLS_FILE_CA, a, &to->tls->peers_ca) &&
+           fill_tls_file(p->tls_clients, TLS_FILE_CRL, a, &to->tls->clients_crl) &&
+           fill_tls_file(p->tls_members, TLS_FILE_CRL, a, &to->tls->peers_crl);
 }
 
 static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, struct arena *a,

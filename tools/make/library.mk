@@ -6,7 +6,7 @@ OBJCOPY ?= $(shell $(CC) -print-prog-name=objcopy)
 
 PUBLIC_C := $(sort $(wildcard client/library/*.c)) \
 	$(patsubst %,client/%.c,client dial h2 h2_call keep_alive methods_core socket stream watcher) \
-	$(patsubst %,rpc/wire/%.c,addr tls tls_chain tls_context tls_files tls_limits) \
+	$(patsubst %,rpc/wire/%.c,addr tls tls_chain tls_context tls_files tls_limits tls_summary) \
 	$(patsubst %,base/%.c,arena buffer error number prng thread timer) proto/etcd_error.c proto/pb_depth.c
 PUBLIC_O := $(PUBLIC_C:%.c=$(B)/obj/pic/%.o) $(patsubst %,$(B)/obj/pic/%.pb-c.o,auth kv lease rpc user watch)
 PUBLIC_LIBS := $(filter -L% -lprotobuf-c -lnghttp2 -lssl -lcrypto,$(LIBRARY_LIBS)) -pthread

@@ -147,9 +147,9 @@ Test(tls, megabytes_cross_in_both_directions, .timeout = 600)
         cr_expect_eq(r.ends[1 - i].sum, sum);
     }
     cr_expect_eq(tls_counters(r.tls[1])->handshakes, 1);
-    int64_t days = tls_days_left(r.tls[1], TLS_EXPIRY_CERT);
+    int64_t days = tls_file_status(r.tls[1], TLS_FILE_CERT).days_left;
     cr_expect(days >= 364 && days <= 365);
-    cr_expect_eq(tls_days_left(r.tls[1], TLS_EXPIRY_CRL), TLS_NO_EXPIRY);
+    cr_expect_not(tls_file_status(r.tls[1], TLS_FILE_CRL).is_loaded);
     cr_expect(wire_proves_host(&r.ends[1].stream, "node.example"));
     cr_expect(wire_proves_host(&r.ends[1].stream, "127.0.0.1"));
     cr_expect_not(wire_proves_host(&r.ends[1].stream, "other.example"));
