@@ -60,9 +60,9 @@ bool tls_cert_common_name(X509 *cert, char ret_name[TLS_NAME_BYTES]);
 /* `host` is a name or an address. */
 bool tls_cert_is_for_host(X509 *cert, const char *host);
 
-/* File metadata used to detect changes. */
+/* The hash of each file's contents, or zeros if it cannot be read. */
 struct tls_stamps {
-    uint64_t of[TLS_FILES_MAX][3];
+    uint8_t of[TLS_FILES_MAX][SHA256_DIGEST_LENGTH];
 };
 
 struct tls_refresh {

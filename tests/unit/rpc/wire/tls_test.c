@@ -367,8 +367,8 @@ Test(tls, a_job_may_dial_while_the_certificates_are_reloaded, .timeout = 600)
     struct dialler dialler = { .filter = tls_filter(tls) };
     cr_assert_eq(pthread_create(&thread, NULL, dial_until_stopped, &dialler), 0);
     for (int i = 1; i <= RELOADS; i++) {
-        const struct timeval times[2] = { { .tv_sec = i }, { .tv_sec = i } };
-        cr_assert_eq(utimes(settings.cert_file, times), 0);
+        FILE *file = fopen(settings.cert_file, "a");
+        cr_assert(file && fputc('\n', file) != EOF && fclose(file) == 0);
         tls_refresh(tls);
     }
     dialler.is_stopped = true;
@@ -379,13 +379,32 @@ Test(tls, a_job_may_dial_while_the_certificates_are_reloaded, .timeout = 600)
     rig_close(&r);
 }
 
-/* Like chown, leaves the same modification time, size and inode each time. */
+/* Leaves the same modification time, size and inode each time. */
 static void first_byte_set(const char *path, char byte)
 {
     int fd = open(path, O_WRONLY | O_CLOEXEC);
     cr_assert_eq(write(fd, &byte, 1), 1);
     cr_assert_eq(futimes(fd, (const struct timeval[2]){ 0 }), 0);
     close(fd);
+}
+
+Test(tls, only_the_contents_decide_whether_files_are_reloaded)
+{
+    struct rig r;
+    const struct tls_settings settings = rig_init(&r);
+    FILE *file = fopen(settings.cert_file, "a");
+    cr_assert(file && fputs("a comment\n", file) >= 0 && fclose(file) == 0);
+    struct tls *tls = tls_new(&r, &settings);
+    int fd = open(settings.cert_file, O_WRONLY | O_CLOEXEC);
+    for (uint64_t reloads = 0; reloads < 2; reloads++) {
+        cr_assert_eq(futimes(fd, (const struct timeval[2]){ 0 }), 0);
+        tls_refresh(tls);
+        cr_assert_eq(tls_counters(tls)->reloads, reloads);
+        cr_assert_eq(pwrite(fd, "x", 1, lseek(fd, -2, SEEK_END)), 1);
+    }
+    close(fd);
+    tls_close(tls);
+    rig_close(&r);
 }
 
 Test(tls, a_failed_reload_is_retried_and_logged_once)
