@@ -41,6 +41,7 @@ struct tls_state {
     struct list link;    /* tls->watched */
     void (*on_revoked)(void *owner);
     void *owner;
+    uint64_t anchor; /* tls_peer_anchor */
     char user[TLS_NAME_BYTES];
     char reason[REASON_BYTES]; /* why the handshake failed */
 };
@@ -274,6 +275,7 @@ static enum wire_handshake state_handshake(void *state)
     if (rc == 1 && !s->refusal) {
         s->is_established = true;
         save_user(s);
+        s->anchor = tls_peer_anchor(s->ssl);
         return WIRE_HANDSHAKE_DONE;
     }
     if (!s->refusal && SSL_get_error(s->ssl, rc) == SSL_ERROR_WANT_READ)
@@ -441,15 +443,17 @@ static bool state_is_encrypted(const void *state)
 
 static bool is_revoked(const struct tls_state *s)
 {
-    if (!tls_peer_is_revoked(&s->tls->contexts, s->ssl))
+    bool has_ca = tls_contexts_trust(&s->tls->contexts, s->anchor);
+    if (has_ca && !tls_peer_is_revoked(&s->tls->contexts, s->ssl))
         return false;
     if (log_limit_allows(&s->tls->warning_limit, slice_of_text("revoked"), io_now_ms(s->tls->io)))
-        LOG_WARNF("closing a connection whose certificate was revoked",
+        LOG_WARNF(has_ca ? "closing a connection whose certificate was revoked"
+                         : "closing a connection whose CA is no longer trusted",
                   log_text("with", s->tls->settings.name), log_text("common-name", s->user));
     return true;
 }
 
-/* Checks again, because the handshake used the CRLs from when the connection was opened. */
+/* Checks again, because the handshake used the files from when the connection was opened. */
 static bool state_watch(void *state, void (*on_revoked)(void *owner), void *owner)
 {
     struct tls_state *s = state;

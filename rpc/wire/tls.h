@@ -1,10 +1,10 @@
 /* tls.h: TLS as a stream filter, configured with etcd's settings.
  *
  * The files are checked every TLS_REFRESH_MS and reloaded when their contents change. New
- * connections get the new certificate; existing ones continue unless a new CRL revokes their
- * peer's. If the new files are unusable, the error is logged and the old ones stay in use. An
- * expired certificate is still used, with a warning. There are also warnings 30, 7 and 1 days
- * before expiry.
+ * connections get the new certificate; existing ones continue unless their peer's is now revoked,
+ * or its CA was removed. If the new files are unusable, the error is logged and the old ones stay
+ * in use. An expired certificate is still used, with a warning. There are also warnings 30, 7 and 1
+ * days before expiry.
  *
  * Owner:    the caller. Streams must not outlive the filter or its io.
  * Thread:   the event loop; handshakes and reloads run as jobs. tls_open blocks, at startup.

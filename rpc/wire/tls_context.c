@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
+#include "base/bytes.h"
 #include "rpc/wire/tls_chain.h"
 #include "rpc/wire/tls_internal.h"
 #include "rpc/wire/tls_limits.h"
@@ -15,6 +16,8 @@
 /* Checks on the peer's certificate in addition to CA verification. Each SSL_CTX owns its rules. */
 struct rules {
     STACK_OF(X509_CRL) * crls; /* NULL: none */
+    uint64_t *anchors;         /* the key_id of each CA in ca_file */
+    size_t anchor_count;
     const char *allowed_cns;
     const char *allowed_hostnames;
 };
@@ -94,21 +97,20 @@ static bool matches_any(X509 *cert, const char *names, matches_fn *matches)
     return false;
 }
 
-static bool is_revoked(const struct rules *rules, X509 *cert)
+/* As in etcd, a CRL revokes the peer's own certificate by its serial number, whoever issued it. A
+ * new CA can thus revoke the certificates of a predecessor whose key is lost. For the CAs in the
+ * chain, the issuer must match too: many have the serial number 1, as does their first
+ * certificate. */
+static bool is_revoked(const struct rules *rules, X509 *cert, STACK_OF(X509) * chain)
 {
     for (int i = 0; i < sk_X509_CRL_num(rules->crls); i++) {
-        X509_REVOKED *revoked;
-        if (X509_CRL_get0_by_cert(sk_X509_CRL_value(rules->crls, i), &revoked, cert) == 1)
+        X509_CRL *crl = sk_X509_CRL_value(rules->crls, i);
+        X509_REVOKED *entry;
+        if (X509_CRL_get0_by_serial(crl, &entry, X509_get0_serialNumber(cert)) == 1)
             return true;
-    }
-    return false;
-}
-
-static bool is_any_revoked(const struct rules *rules, STACK_OF(X509) * chain)
-{
-    for (int i = 0; i < sk_X509_num(chain); i++) {
-        if (is_revoked(rules, sk_X509_value(chain, i)))
-            return true;
+        for (int k = 0; k < sk_X509_num(chain); k++)
+            if (X509_CRL_get0_by_cert(crl, &entry, sk_X509_value(chain, k)) == 1)
+                return true;
     }
     return false;
 }
@@ -128,7 +130,7 @@ static int verify(X509_STORE_CTX *store, void *arg)
         return 0;
     X509 *cert = X509_STORE_CTX_get0_cert(store);
     int error = X509_V_OK;
-    if (is_any_revoked(rules, X509_STORE_CTX_get0_chain(store)))
+    if (is_revoked(rules, cert, X509_STORE_CTX_get0_chain(store)))
         error = X509_V_ERR_CERT_REVOKED;
     else if (is_configured(rules->allowed_cns) &&
              !matches_any(cert, rules->allowed_cns, matches_cn))
@@ -145,8 +147,10 @@ static void rules_free(void *parent, void *rules, CRYPTO_EX_DATA *data, int inde
 {
     IGNORE(!parent || !data || index < 0 || argl || argp, "unused callback arguments");
     struct rules *r = rules;
-    if (r)
-        sk_X509_CRL_pop_free(r->crls, X509_CRL_free);
+    if (!r)
+        return;
+    sk_X509_CRL_pop_free(r->crls, X509_CRL_free);
+    free(r->anchors);
     free(r);
 }
 
@@ -201,6 +205,23 @@ static bool crls_read(struct rules *rules, const char *file, struct error *error
     return ok || tls_openssl_error(error, "invalid PEM or DER revocation list in", file);
 }
 
+/* A CA is identified by its key, which it keeps when its certificate is renewed. 0: unknown. */
+static uint64_t key_id(const X509 *cert)
+{
+    uint8_t sha256[SHA256_DIGEST_LENGTH];
+    return cert && X509_pubkey_digest(cert, EVP_sha256(), sha256, NULL) == 1 ? get_le64(sha256) : 0;
+}
+
+static bool anchors_read(struct rules *rules, SSL_CTX *ctx, struct error *error)
+{
+    STACK_OF(X509_OBJECT) *trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(ctx));
+    rules->anchors = calloc((size_t)sk_X509_OBJECT_num(trusted), sizeof *rules->anchors);
+    for (int i = 0; rules->anchors && i < sk_X509_OBJECT_num(trusted); i++)
+        rules->anchors[rules->anchor_count++] =
+            key_id(X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i)));
+    return rules->anchors || tls_openssl_error(error, "cannot initialize", "TLS");
+}
+
 /* The process-wide ex_data index under which an SSL_CTX stores its rules. */
 static int rules_index;
 static pthread_once_t rules_index_once = PTHREAD_ONCE_INIT;
@@ -221,14 +242,46 @@ static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *
     rules->allowed_cns = s->allowed_cns;
     rules->allowed_hostnames = s->allowed_hostnames;
     SSL_CTX_set_cert_verify_callback(ctx, verify, rules);
-    return !is_configured(s->crl_file) || crls_read(rules, s->crl_file, error);
+    return (!is_configured(s->ca_file) || anchors_read(rules, ctx, error)) &&
+           (!is_configured(s->crl_file) || crls_read(rules, s->crl_file, error));
 }
 
 bool tls_peer_is_revoked(const struct tls_contexts *c, const SSL *ssl)
 {
     const struct rules *rules = SSL_CTX_get_ex_data(c->dialled, rules_index);
     X509 *cert = SSL_get0_peer_certificate(ssl);
-    return cert && (is_revoked(rules, cert) || is_any_revoked(rules, SSL_get0_verified_chain(ssl)));
+    return cert && is_revoked(rules, cert, SSL_get0_verified_chain(ssl));
+}
+
+static bool is_anchor(const struct rules *rules, uint64_t id)
+{
+    for (size_t i = 0; i < rules->anchor_count; i++)
+        if (rules->anchors[i] == id)
+            return true;
+    return false;
+}
+
+bool tls_contexts_trust(const struct tls_contexts *c, uint64_t anchor)
+{
+    return anchor == 0 || is_anchor(SSL_CTX_get_ex_data(c->dialled, rules_index), anchor);
+}
+
+/* The application data of a ticket, which a resumed session has instead of a chain. */
+enum { TICKET_ANCHOR = 0, TICKET_EXPIRY = 8 /* in DER */, TICKET_BYTES_MAX = 64 };
+
+uint64_t tls_peer_anchor(const SSL *ssl)
+{
+    const struct rules *rules = SSL_CTX_get_ex_data(SSL_get_SSL_CTX(ssl), rules_index);
+    STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        uint64_t id = key_id(sk_X509_value(chain, i));
+        if (is_anchor(rules, id))
+            return id;
+    }
+    void *data = NULL;
+    size_t size = 0;
+    SSL_SESSION_get0_ticket_appdata(SSL_get0_session(ssl), &data, &size);
+    return size > TICKET_EXPIRY ? get_le64((const uint8_t *)data + TICKET_ANCHOR) : 0;
 }
 
 /* ---- settings common to both sides ---- */
@@ -358,8 +411,8 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
 }
 
 /* A resumed session is not verified again, and its ticket holds only the client's own certificate,
- * so the ticket also records the earliest expiry in the chain. A session that was itself resumed
- * has no chain and passes the recorded expiry on. */
+ * so the ticket also records the chain's trust anchor and earliest expiry. A session that was
+ * itself resumed has no chain and passes both on. */
 static int ticket_issue(SSL *ssl, void *arg)
 {
     (void)arg;
@@ -372,12 +425,12 @@ static int ticket_issue(SSL *ssl, void *arg)
     }
     if (!expiry)
         return 1;
-    unsigned char *der = NULL;
-    int size = i2d_ASN1_TIME(expiry, &der);
-    bool is_set =
-        size > 0 && SSL_SESSION_set1_ticket_appdata(SSL_get0_session(ssl), der, (size_t)size) == 1;
-    OPENSSL_free(der);
-    return is_set;
+    uint8_t data[TICKET_BYTES_MAX], *end = data + TICKET_EXPIRY;
+    put_le64(data + TICKET_ANCHOR, tls_peer_anchor(ssl));
+    int size = i2d_ASN1_TIME(expiry, NULL);
+    return size > 0 && size <= TICKET_BYTES_MAX - TICKET_EXPIRY &&
+           i2d_ASN1_TIME(expiry, &end) == size &&
+           SSL_SESSION_set1_ticket_appdata(SSL_get0_session(ssl), data, (size_t)(end - data)) == 1;
 }
 
 static bool session_has_expired(SSL_SESSION *session)
@@ -387,8 +440,10 @@ static bool session_has_expired(SSL_SESSION *session)
     if (!SSL_SESSION_get0_peer(session))
         return false;
     SSL_SESSION_get0_ticket_appdata(session, &data, &size);
-    const unsigned char *der = data;
-    ASN1_TIME *expiry = der ? d2i_ASN1_TIME(NULL, &der, (long)size) : NULL;
+    if (size <= TICKET_EXPIRY)
+        return true;
+    const unsigned char *der = (const unsigned char *)data + TICKET_EXPIRY;
+    ASN1_TIME *expiry = d2i_ASN1_TIME(NULL, &der, (long)(size - TICKET_EXPIRY));
     bool is_valid = expiry && X509_cmp_current_time(expiry) > 0;
     ASN1_TIME_free(expiry);
     return !is_valid;
@@ -407,8 +462,8 @@ static SSL_TICKET_RETURN ticket_check(SSL *ssl, SSL_SESSION *session, const unsi
 
 static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *error)
 {
-    /* Sessions are resumed with tickets, whose key belongs to the context. Loading a new CRL
-     * creates a new context, so a revoked client cannot resume. */
+    /* Sessions are resumed with tickets, whose key belongs to the context. Every reload
+     * creates a new context, so a client that is no longer trusted cannot resume. */
     static const unsigned char id[] = "holdfast";
     if (SSL_CTX_set_session_id_context(ctx, id, sizeof id - 1) != 1 ||
         SSL_CTX_set_num_tickets(ctx, 1) != 1 ||

@@ -53,6 +53,12 @@ void tls_contexts_free(struct tls_contexts *c);
  * resumed session has no chain, so only the leaf certificate is checked. */
 bool tls_peer_is_revoked(const struct tls_contexts *c, const SSL *ssl);
 
+/* Identifies the CA in ca_file that vouched for the peer of an established connection; 0: none. */
+uint64_t tls_peer_anchor(const SSL *ssl);
+
+/* Returns whether that CA is still in ca_file, or there was none. */
+bool tls_contexts_trust(const struct tls_contexts *c, uint64_t anchor);
+
 /* Writes the common name as UTF-8. Returns false, writing nothing, if the name is missing, is too
  * long or contains a NUL, since a truncated name could identify a different user. */
 bool tls_cert_common_name(X509 *cert, char ret_name[TLS_NAME_BYTES]);
@@ -106,7 +112,7 @@ void tls_free(struct tls *t);
 /* Fails the handshake from one of its callbacks. `why` must be a static string. */
 void tls_refuse(SSL *ssl, const char *why);
 
-/* Closes the connections whose certificates are revoked by the current CRLs. */
+/* Closes the connections whose certificates the current CRLs revoke, or whose CA was removed. */
 void tls_close_revoked(struct tls *t);
 
 #endif

@@ -1,11 +1,13 @@
 """Changing the certificates, CAs and CRLs of running nodes."""
 
 import json
+import os
+import shutil
 
 import pytest
 
 from harness.certs import Authority
-from harness.cluster import Cluster, run, wait_until
+from harness.cluster import Cluster, free_ports, holdfastctl, run, wait_until
 from harness.faults import FAST
 from harness.tls import TlsMember
 
@@ -31,6 +33,12 @@ def digests(authority, node):
     return {name: int(file["digest"]) for name, file in json.loads(response.stdout)["tls"].items()}
 
 
+def as_root(authority, node, *arguments, check=True):
+    cert, key = authority.paths("root")
+    return holdfastctl(node.client_url, f"--cacert={authority.cert}", f"--cert={cert}", f"--key={key}", *arguments,
+                       check=check)
+
+
 def test_members_and_standbys_report_what_they_have_loaded(authority, repository):
     flags = [*mtls_flags(authority, "node"), "--require-auth", "--backup-repository", repository]
     authority.sign("root")
@@ -44,3 +52,62 @@ def test_members_and_standbys_report_what_they_have_loaded(authority, repository
         for node in member, standby:
             wait_until(lambda n=node: {name for name, _ in digests(authority, n).items() - before.items()} ==
                        {"clients_crl", "peers_crl"}, "the new CRL was not reported")
+
+
+@pytest.mark.parametrize("revoked", ["member", "standby"])
+def test_either_end_of_a_standbys_link_enforces_its_crl(authority, repository, tmp_path_factory, revoked):
+    """The revoked node keeps its old CRL, like a machine that is out of the operator's reach."""
+    flags = {name: [*mtls_flags(authority, name), "--backup-repository", repository] for name in ("member", "standby")}
+    flags[revoked].append(f"--peer-crl-file={shutil.copy(authority.revoke(), tmp_path_factory.mktemp('stale'))}")
+    with Cluster(1, flags["member"], node_class=TlsMember) as members, \
+            Cluster(1, [*flags["standby"], "--standby-of", members.start().peer_urls], token="b",
+                    node_class=TlsMember) as group:
+        standby = group.nodes[0].start().wait_for("streaming the log from a member")
+        other = standby if revoked == "member" else members.nodes[0]
+        authority.revoke(revoked)
+        other.wait_for("closing a connection whose certificate was revoked")
+        other.wait_for('"with":"members","reason":"certificate revoked"')
+
+
+def test_a_revoked_member_is_cut_off(authority, tmp_path):
+    authority.sign("root")
+    with Cluster(3, node_class=TlsMember) as cluster:
+        for node in cluster.nodes:
+            node.flags += mtls_flags(authority, node.name)
+        first, second, revoked = cluster.nodes
+        revoked.flags.append(f"--peer-crl-file={shutil.copy(authority.revoke(), tmp_path)}")
+        cluster.start()
+        authority.revoke(revoked.name)
+        for node in first, second:
+            node.wait_for('"with":"members","reason":"certificate revoked"')
+        wait_until(lambda: as_root(authority, first, "put", "key", "secret", check=False).returncode == 0)
+        assert as_root(authority, second, "get", "key").stdout == b"key\nsecret\n"
+        assert as_root(authority, revoked, "get", "key", "--consistency=s").stdout == b""
+
+
+def test_nodes_with_expired_certificates_recover_without_a_restart(authority, repository):
+    """The members wait for a leader, and neither the standby nor the spare can reach them."""
+    flags = [*mtls_flags(authority, "node"), "--backup-repository", repository]
+    files = authority.paths("node")
+    authority.sign("root")
+    with Cluster(2, flags, node_class=TlsMember) as cluster:
+        first = cluster.start().nodes[0]
+        as_root(authority, first, "put", "key", "value")
+        for node in cluster.nodes:
+            node.stop()
+        for expired, path in zip(authority.sign_expired("expired"), files):
+            os.replace(expired, path)
+        standby = TlsMember("standby", cluster.directory, *free_ports(2), [*flags, "--standby-of", cluster.peer_urls])
+        spare = TlsMember("spare", cluster.directory, *free_ports(2), [*flags, "--spare", first.peer_url])
+        cluster.nodes += [standby, spare]
+        for node in cluster.nodes:
+            node.start()
+        for node in cluster.nodes:
+            node.wait_for("certificate has expired")
+        for node in first, spare:
+            node.wait_for("TLS handshake failed")
+        standby.wait_for("cannot stream the log from any member")
+        authority.sign("renewed", into=files)
+        standby.wait_for("streaming the log from a member")
+        spare.wait_for("waiting as a spare until a member is lost")
+        assert as_root(authority, first.wait_ready(), "get", "key").stdout == b"key\nvalue\n"

@@ -1,6 +1,7 @@
 /* What a filter trusts while its CA and CRL files change. */
 #include <criterion/criterion.h>
 #include <openssl/pem.h>
+#include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +10,7 @@
 #include "rpc/wire/tls.h"
 #include "tests/support/loop_fixture.h"
 
-enum { DAY_S = 86400, IDENTITIES_MAX = 16 };
+enum { DAY_S = 86400, IDENTITIES_MAX = 16, ROUNDS = 4 };
 
 struct identity {
     X509 *cert;
@@ -155,4 +156,158 @@ Test(tls_trust, the_digest_ignores_order_and_duplicates)
     cr_expect_not(tls_file_digest("/dev/null", &digest, &error));
     cr_expect_not(tls_file_digest("missing", &digest, &error));
     cr_expect(strstr(error.message, "missing: No such file"), "%s", error.message);
+}
+
+/* ---- connections to a plain OpenSSL peer, through memory ---- */
+
+struct peer {
+    const struct identity *id;
+    const struct identity *intermediate; /* sent along; may be NULL */
+    enum wire_side side;                 /* the filter's */
+    int version;
+    SSL_SESSION *session; /* of the last connection, which the next one tries to resume */
+    void *state;
+    bool is_resumed;
+    bool is_closed; /* by the filter */
+};
+
+static void on_revoked(void *owner)
+{
+    ((struct peer *)owner)->is_closed = true;
+}
+
+static SSL *peer_ssl(const struct peer *p)
+{
+    SSL_CTX *ctx = SSL_CTX_new(p->side == WIRE_DIALLED ? TLS_server_method() : TLS_client_method());
+    SSL *ssl = SSL_new(ctx);
+    SSL_CTX_free(ctx);
+    cr_assert(SSL_use_certificate(ssl, p->id->cert) && SSL_use_PrivateKey(ssl, p->id->key) &&
+              SSL_set_max_proto_version(ssl, p->version) &&
+              (!p->intermediate || SSL_add1_chain_cert(ssl, p->intermediate->cert)));
+    SSL_set_bio(ssl, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+    if (p->side == WIRE_DIALLED) {
+        SSL_set_accept_state(ssl);
+    } else {
+        SSL_set_connect_state(ssl);
+        cr_assert(SSL_set_session(ssl, p->session));
+    }
+    return ssl;
+}
+
+/* Replaces the peer's connection. Returns whether the filter accepts the new one. */
+static bool peer_connect(struct peer *p)
+{
+    const struct wire_filter_ops *ops = tls_filter(tls)->ops;
+    if (p->state)
+        ops->close(p->state);
+    p->state = ops->open(tls_filter(tls), p->side, "127.0.0.1");
+    SSL *ssl = peer_ssl(p);
+    enum wire_handshake progress = WIRE_HANDSHAKE_PENDING;
+    for (int i = 0; i < ROUNDS; i++) {
+        uint8_t bytes[8192];
+        struct buffer out = buffer_growable(BUFFER_UNCAPPED);
+        SSL_read(ssl, bytes, 1); /* drives the handshake, then reads the ticket */
+        int size = BIO_read(SSL_get_wbio(ssl), bytes, sizeof bytes);
+        cr_assert(size <= 0 || ops->take(p->state, slice_of(bytes, (size_t)size)));
+        if (progress == WIRE_HANDSHAKE_PENDING)
+            progress = ops->handshake(p->state);
+        cr_assert(ops->drain(p->state, &out));
+        BIO_write(SSL_get_rbio(ssl), out.data, (int)out.size);
+        buffer_done(&out);
+    }
+    cr_assert_neq(progress, WIRE_HANDSHAKE_PENDING);
+    SSL_set_shutdown(ssl, SSL_SENT_SHUTDOWN); /* otherwise the session is discarded */
+    SSL_SESSION_free(p->session);
+    p->session = SSL_get1_session(ssl);
+    p->is_resumed = SSL_session_reused(ssl);
+    p->is_closed = false;
+    SSL_free(ssl);
+    return progress == WIRE_HANDSHAKE_DONE && ops->watch(p->state, on_revoked, p);
+}
+
+/* Connects in every way, reloads the files, which the caller has changed, and connects again. */
+static void expect_after_reload(const struct identity *id, const struct identity *intermediate,
+                                bool is_trusted)
+{
+    static const struct {
+        enum wire_side side;
+        int version;
+        int resumptions;
+    } ways[] = {
+        { WIRE_DIALLED, TLS1_3_VERSION, 0 },
+        { WIRE_ACCEPTED, TLS1_3_VERSION, 0 },
+        { WIRE_ACCEPTED, TLS1_3_VERSION, 2 },
+        { WIRE_ACCEPTED, TLS1_2_VERSION, 2 },
+    };
+    enum { WAYS = sizeof ways / sizeof ways[0] };
+    struct peer peers[WAYS];
+    for (size_t i = 0; i < WAYS; i++) {
+        peers[i] = (struct peer){
+            .id = id, .intermediate = intermediate, .side = ways[i].side, .version = ways[i].version
+        };
+        for (int k = 0; k <= ways[i].resumptions; k++)
+            cr_assert(peer_connect(&peers[i]) && peers[i].is_resumed == (k > 0), "way %zu", i);
+    }
+    uint64_t reloads = tls_counters(tls)->reloads;
+    tls_refresh(tls);
+    cr_assert_eq(tls_counters(tls)->reloads, reloads + 1);
+    for (size_t i = 0; i < WAYS; i++) {
+        cr_expect_eq(peers[i].is_closed, !is_trusted, "way %zu", i);
+        cr_expect_eq(peer_connect(&peers[i]), is_trusted, "way %zu", i);
+        tls_filter(tls)->ops->close(peers[i].state);
+        SSL_SESSION_free(peers[i].session);
+    }
+}
+
+Test(tls_trust, a_crl_revokes_its_own_cas_certificate)
+{
+    crl_write("w", new_ca, 0);
+    crl_write("a", old_ca, 7);
+    expect_after_reload(issue("lost", old_ca, 7), NULL, false);
+}
+
+Test(tls_trust, a_crl_revokes_the_certificate_of_a_ca_whose_key_is_lost)
+{
+    crl_write("w", old_ca, 0);
+    crl_write("a", new_ca, 7);
+    expect_after_reload(issue("lost", old_ca, 7), NULL, false);
+}
+
+Test(tls_trust, a_ca_needs_no_crl)
+{
+    crl_write("w", new_ca, 7);
+    expect_after_reload(issue("kept", old_ca, 8), NULL, true);
+}
+
+Test(tls_trust, a_ca_is_not_revoked_by_the_serial_number_of_another_certificate)
+{
+    crl_write("w", new_ca, ASN1_INTEGER_get(X509_get0_serialNumber(old_ca->cert)));
+    expect_after_reload(issue("kept", old_ca, 8), NULL, true);
+}
+
+Test(tls_trust, removing_a_ca_ends_its_connections_and_sessions)
+{
+    const struct identity *intermediate = issue("intermediate", old_ca, 6);
+    cert_write("ca", "w", new_ca);
+    expect_after_reload(issue("lost", intermediate, 7), intermediate, false);
+}
+
+Test(tls_trust, removing_a_ca_spares_the_connections_of_another)
+{
+    const struct identity *intermediate = issue("intermediate", new_ca, 6);
+    cert_write("ca", "w", new_ca);
+    expect_after_reload(issue("kept", intermediate, 7), intermediate, true);
+}
+
+Test(tls_trust, renewing_a_ca_spares_its_connections)
+{
+    cr_assert(X509_gmtime_adj(X509_getm_notAfter(new_ca->cert), 2 * DAY_S) &&
+              X509_sign(new_ca->cert, new_ca->key, EVP_sha256()));
+    cert_write("ca", "w", new_ca);
+    expect_after_reload(issue("kept", new_ca, 7), NULL, true);
+}
+
+Test(tls_trust, a_crl_may_be_valid_until_the_year_9999)
+{
+    cr_expect_gt(tls_file_status(tls, TLS_FILE_CRL).days_left, 7000 * 365);
 }
