@@ -256,18 +256,25 @@ groups:
           runbook: docs/runbook.md#holdfastversionsdiffer
 
       - alert: HoldfastCertificateExpires
-        expr: holdfast_tls_certificate_days_left{job!=""} < 14
+        expr: holdfast_tls_certificate_days_left{job!=""} and holdfast_tls_certificate_urgency{job!=""} > 0
         labels: {severity: warning}
         annotations:
           summary: "the certificate of {{ $labels.instance }} for {{ $labels.of }} expires in {{ $value }} days"
           runbook: docs/runbook.md#holdfastcertificateexpires
 
       - alert: HoldfastCAExpires
-        expr: holdfast_tls_ca_days_left{job!=""} < 30
+        expr: holdfast_tls_ca_days_left{job!=""} and holdfast_tls_ca_urgency{job!=""} > 0
         labels: {severity: warning}
         annotations:
           summary: "a CA that {{ $labels.instance }} trusts for {{ $labels.of }} expires in {{ $value }} days"
           runbook: docs/runbook.md#holdfastcaexpires
+
+      - alert: HoldfastExpiryImminent
+        expr: holdfast_tls_certificate_urgency{job!=""} == 2 or holdfast_tls_ca_urgency{job!=""} == 2
+        labels: {severity: critical}
+        annotations:
+          summary: "the certificate or CA of {{ $labels.instance }} for {{ $labels.of }} is about to expire, or has expired"
+          runbook: docs/runbook.md#holdfastexpiryimminent
 
       # No advance warning, because a CRL may be valid for only a day, and stays in force after that.
       - alert: HoldfastCRLExpired

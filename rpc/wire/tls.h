@@ -3,8 +3,7 @@
  * The files are checked every TLS_REFRESH_MS and reloaded when their contents change. New
  * connections get the new certificate; existing ones continue unless their peer's is now revoked,
  * or its CA was removed. If the new files are unusable, the error is logged and the old ones stay
- * in use. An expired certificate is still used, with a warning. There are also warnings 30, 7 and 1
- * days before expiry.
+ * in use. An expired certificate is still used, with a warning, as at each tls_urgency.
  *
  * Owner:    the caller. Streams must not outlive the filter or its io.
  * Thread:   the event loop; handshakes and reloads run as jobs. tls_open blocks, at startup.
@@ -65,6 +64,12 @@ enum tls_file { TLS_FILE_CERT, TLS_FILE_CA, TLS_FILE_CRL, TLS_FILE_COUNT };
 
 #define TLS_NO_EXPIRY INT64_MAX
 
+/* A certificate is due 90 days before it expires, and critical 14 days before. Both periods shrink
+ * in proportion if it is valid for less than 360 days, so that it is due in the last quarter of its
+ * life, after any tool would have renewed it. A CA file is critical only if all its CAs are, since
+ * one may be the successor of another. A CRL is never due, since it stays in force. */
+enum tls_urgency { TLS_URGENCY_NONE, TLS_URGENCY_DUE, TLS_URGENCY_CRITICAL };
+
 /* What is loaded from a file. The expiry of TLS_FILE_CERT also covers dial_cert_file. */
 struct tls_file_status {
     bool is_loaded; /* false: the file is not configured */
@@ -72,6 +77,7 @@ struct tls_file_status {
     /* Whole days until the earliest expiry or nextUpdate: -1 if it has passed, and TLS_NO_EXPIRY if
      * there is none. */
     int64_t days_left;
+    enum tls_urgency urgency;
 };
 
 struct tls_file_status tls_file_status(const struct tls *t, enum tls_file which); /* accepts NULL */

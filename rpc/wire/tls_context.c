@@ -520,8 +520,7 @@ static bool contexts_summarize(struct tls_contexts *c, const struct tls_settings
     chain_summarize(&files[TLS_FILE_CERT], c->accepted);
     chain_summarize(&dialled, c->dialled);
     c->dial_cert_expires_first = dialled.expires_s < files[TLS_FILE_CERT].expires_s;
-    if (c->dial_cert_expires_first)
-        files[TLS_FILE_CERT].expires_s = dialled.expires_s;
+    tls_summary_add_dates(&files[TLS_FILE_CERT], &dialled);
     STACK_OF(X509_OBJECT) *trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(c->dialled));
     for (int i = 0; is_configured(s->ca_file) && i < sk_X509_OBJECT_num(trusted); i++)
         tls_summary_add_cert(&files[TLS_FILE_CA],

@@ -23,14 +23,19 @@ enum {
 struct tls_summary {
     size_t count;
     uint64_t digest;
-    int64_t expires_s;    /* the earliest, in Unix time, or TLS_NO_EXPIRY */
-    struct buffer hashes; /* until tls_summary_finish */
+    int64_t expires_s; /* the earliest, in Unix time, or TLS_NO_EXPIRY */
+    int64_t due_s;     /* likewise, when it reaches each tls_urgency */
+    int64_t critical_s;
+    int64_t all_critical_s; /* when the last certificate does */
+    struct buffer hashes;   /* until tls_summary_finish */
     bool has_failed;
 };
 
 void tls_summary_init(struct tls_summary *s);
 void tls_summary_add_cert(struct tls_summary *s, const X509 *cert);   /* accepts NULL */
 void tls_summary_add_crl(struct tls_summary *s, const X509_CRL *crl); /* likewise */
+/* Adds the dates of another summary, but not its digest. */
+void tls_summary_add_dates(struct tls_summary *s, const struct tls_summary *other);
 bool tls_summary_finish(struct tls_summary *s, struct error *error) MUST_USE;
 
 /* Sets the error to "WHAT FILE: " and OpenSSL's reason, and returns false. */
@@ -96,7 +101,7 @@ struct tls {
     struct tls_refresh refresh;
     struct log_limit warning_limit;
     struct list watched; /* established connections with a verified certificate */
-    int64_t warned_days; /* the lowest threshold reported so far */
+    int warned_stage;    /* of the last warning about expiry; 0: none */
     bool is_closed;      /* closed, but waiting for a reload to finish */
 };
 

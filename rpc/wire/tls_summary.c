@@ -5,6 +5,8 @@
 #include "base/bytes.h"
 #include "rpc/wire/tls_internal.h"
 
+enum { DUE_DAYS = 90, CRITICAL_DAYS = 14, LONG_LIFE_DAYS = 360 };
+
 /* An unreadable date counts as long past. */
 static int64_t unix_time_s(const ASN1_TIME *date)
 {
@@ -37,6 +39,8 @@ void tls_summary_init(struct tls_summary *s)
 {
     *s = (struct tls_summary){
         .expires_s = TLS_NO_EXPIRY,
+        .due_s = TLS_NO_EXPIRY,
+        .critical_s = TLS_NO_EXPIRY,
         .hashes = buffer_growable(BUFFER_UNCAPPED), /* smaller than the file */
     };
 }
@@ -48,7 +52,15 @@ void tls_summary_add_cert(struct tls_summary *s, const X509 *cert)
         return;
     s->has_failed |= X509_digest(cert, EVP_sha256(), sha256, NULL) != 1;
     hash_add(s, sha256);
-    lower(&s->expires_s, unix_time_s(X509_get0_notAfter(cert)));
+    int64_t expires_s = unix_time_s(X509_get0_notAfter(cert));
+    int64_t life_s = expires_s - unix_time_s(X509_get0_notBefore(cert));
+    lower(&life_s, (int64_t)LONG_LIFE_DAYS * TLS_DAY_S);
+    int64_t critical_s = expires_s - life_s * CRITICAL_DAYS / LONG_LIFE_DAYS;
+    lower(&s->expires_s, expires_s);
+    lower(&s->due_s, expires_s - life_s * DUE_DAYS / LONG_LIFE_DAYS);
+    lower(&s->critical_s, critical_s);
+    if (critical_s > s->all_critical_s)
+        s->all_critical_s = critical_s;
 }
 
 void tls_summary_add_crl(struct tls_summary *s, const X509_CRL *crl)
@@ -60,6 +72,13 @@ void tls_summary_add_crl(struct tls_summary *s, const X509_CRL *crl)
     hash_add(s, sha256);
     if (X509_CRL_get0_nextUpdate(crl))
         lower(&s->expires_s, unix_time_s(X509_CRL_get0_nextUpdate(crl)));
+}
+
+void tls_summary_add_dates(struct tls_summary *s, const struct tls_summary *other)
+{
+    lower(&s->expires_s, other->expires_s);
+    lower(&s->due_s, other->due_s);
+    lower(&s->critical_s, other->critical_s);
 }
 
 bool tls_summary_finish(struct tls_summary *s, struct error *error)

@@ -25,8 +25,6 @@ enum {
     ELECTIONS_WINDOW_MS = 15 * 60 * 1000,
     DISK_FREE_BYTES_MIN = 2000 * 1000 * 1000,
     QUOTA_WARNING_PERCENT = 80,
-    CERTIFICATE_DAYS_MIN = 14,
-    CA_DAYS_MIN = 30,
     ARCHIVE_BEHIND_MS_MAX = 60 * 1000,
     DAY_MS = 24 * 3600 * 1000,
     VERIFICATION_AGE_MS_MAX = 7 * DAY_MS,
@@ -352,82 +350,6 @@ static void check_performance(const struct check *c)
     health_note(c, HEALTH_OK, "", "no member is degraded or overloaded");
 }
 
-/* ---- certificates ---- */
-
-/* Lowers *days_min to the certificate's remaining days. */
-static void check_certificate(const struct check *c, const struct health_member *m,
-                              const char *kind, const Holdfastpb__CertificateStats *certificate,
-                              int64_t *days_min)
-{
-    static const char fix[] = "Replace the certificate and key files; no restart is needed "
-                              "(runbook: HoldfastCertificateExpires).";
-    if (!certificate)
-        return;
-    if (certificate->days_left < 0)
-        health_note(c, HEALTH_FAILED, fix, "%s: the %s certificate has expired", m->name, kind);
-    else if (certificate->days_left < CERTIFICATE_DAYS_MIN)
-        health_note(c, HEALTH_WARNING, fix,
-                    "%s: the %s certificate expires within %" PRId64 " day%s", m->name, kind,
-                    certificate->days_left + 1, certificate->days_left == 0 ? "" : "s");
-    if (certificate->days_left < *days_min)
-        *days_min = certificate->days_left;
-}
-
-/* Even an expired CA is only a warning, because the file may also hold its successor. */
-static void check_ca(const struct check *c, const struct health_member *m, const char *flag,
-                     const Holdfastpb__CertificateStats *ca)
-{
-    static const char fix[] = "Add a new CA, reissue the certificates, and then remove the old CA "
-                              "(runbook: HoldfastCAExpires).";
-    if (ca && ca->days_left < 0)
-        health_note(c, HEALTH_WARNING, fix, "%s: a CA in %s has expired", m->name, flag);
-    else if (ca && ca->days_left < CA_DAYS_MIN)
-        health_note(c, HEALTH_WARNING, fix, "%s: a CA in %s expires within %" PRId64 " day%s",
-                    m->name, flag, ca->days_left + 1, ca->days_left == 0 ? "" : "s");
-}
-
-/* No advance warning, because a CRL may be valid for only a day, and stays in force after that. */
-static void check_crl(const struct check *c, const struct health_member *m, const char *flag,
-                      const Holdfastpb__CertificateStats *crl)
-{
-    if (crl && crl->days_left < 0)
-        health_note(c, HEALTH_WARNING,
-                    "Replace the file with a current CRL (runbook: HoldfastCRLExpired).",
-                    "%s: a CRL in %s has expired, and may lack recent revocations", m->name, flag);
-}
-
-static void check_certificates(const struct check *c)
-{
-    const struct health *h = c->health;
-    int64_t days_min = INT64_MAX;
-    for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
-        if (!m->report)
-            continue;
-        const Holdfastpb__TlsStats *tls = m->report->tls;
-        if (!tls) {
-            health_note(c, HEALTH_UNKNOWN, "Upgrade the member.",
-                        "%s does not report its certificates", m->name);
-            continue;
-        }
-        check_certificate(c, m, "server", tls->clients, &days_min);
-        check_certificate(c, m, "peer", tls->peers, &days_min);
-        check_ca(c, m, "--trusted-ca-file", tls->clients_ca);
-        check_ca(c, m, "--peer-trusted-ca-file", tls->peers_ca);
-        check_crl(c, m, "--client-crl-file", tls->clients_crl);
-        check_crl(c, m, "--peer-crl-file", tls->peers_crl);
-        bool lacks_peer_tls = !tls->peers && h->count > 1;
-        if (!tls->clients || lacks_peer_tls)
-            health_note(c, HEALTH_WARNING,
-                        "Use https URLs, with --cert-file and --peer-cert-file (docs/security.md).",
-                        "%s has no certificate for %s", m->name,
-                        tls->clients     ? "peers"
-                        : lacks_peer_tls ? "clients or peers"
-                                         : "clients");
-    }
-    health_note(c, HEALTH_OK, "",
-                "the members' certificates are valid for at least %" PRId64 " days", days_min);
-}
-
 /* ---- backups ---- */
 
 static void check_archive(const struct check *c, const Holdfastpb__BackupStats *b)
@@ -592,7 +514,7 @@ void health_run_checks(struct check *c)
         { "disk-space", check_disk_space, true },
         { "quota", check_quota, true },
         { "performance", check_performance, true },
-        { "certificates", check_certificates, true },
+        { "certificates", health_check_certificates, true },
         { "backups", check_backups, true },
         { "standbys", health_check_standbys, false },
         { "security", check_security, true },

@@ -24,6 +24,7 @@ void health_run_checks(struct check *c);
 
 void health_check_quorum(const struct check *c);
 void health_check_failure_domains(const struct check *c);
+void health_check_certificates(const struct check *c);
 void health_check_standbys(const struct check *c);
 
 /* HEALTH_OK is recorded only if the check has found nothing else, so every check ends with it. */
@@ -33,6 +34,9 @@ extern const char HEALTH_FIX_QUORUM_FIRST[];
 
 /* Whether the response has a view, and comes from a member rather than a standby or fork. */
 bool health_is_member(const Holdfastpb__MemberStatsResponse *response);
+bool health_is_standby(const Holdfastpb__MemberStatsResponse *response); /* accepts NULL */
+/* The peer URL of a standby that has responded, or else its endpoint. */
+struct slice health_standby_url(const struct health_source *source);
 bool health_is_same_cluster(const Holdfastpb__MemberStatsResponse *a,
                             const Holdfastpb__MemberStatsResponse *b);
 

@@ -42,15 +42,21 @@ static void standby_add(const struct check *c, struct slice url, const char *fix
         health_note(c, s.status, fix, "standby %s %s", s.address, s.text);
 }
 
-static bool is_standby(const Holdfastpb__MemberStatsResponse *r)
+bool health_is_standby(const Holdfastpb__MemberStatsResponse *r)
 {
     return health_statistic(r, "holdfast_standby") != 0 && r->view;
+}
+
+struct slice health_standby_url(const struct health_source *source)
+{
+    const char *peer_url = source->response->view->peer_url;
+    return peer_url[0] != '\0' ? slice_of_text(peer_url) : source->endpoint;
 }
 
 static void check_reported(const struct check *c, const struct health_source *source)
 {
     const Holdfastpb__MemberStatsResponse *r = source->response;
-    struct slice url = r->view->peer_url[0] ? slice_of_text(r->view->peer_url) : source->endpoint;
+    struct slice url = health_standby_url(source);
     uint64_t behind_s = health_statistic(r, "holdfast_standby_behind_seconds") / 1000000;
     uint64_t silent_s = health_statistic(r, "holdfast_standby_archive_silent_seconds") / 1000000;
     if (r->view->cluster_id != c->anchor->view->cluster_id)
@@ -82,7 +88,7 @@ static struct slice host_of(struct slice url)
 static bool was_asked(const struct health_input *in, const char *peer_url)
 {
     for (const struct health_source *s = in->sources; s < in->sources + in->count; s++)
-        if (is_standby(s->response)
+        if (health_is_standby(s->response)
                 ? strcmp(s->response->view->peer_url, peer_url) == 0
                 : s->origin == HEALTH_STANDBY_ENDPOINT &&
                       slice_equal(host_of(s->endpoint), host_of(slice_of_text(peer_url))))
@@ -140,7 +146,7 @@ void health_check_standbys(const struct check *c)
     const struct health *h = c->health;
     const struct health_input *in = c->input;
     for (const struct health_source *s = in->sources; s < in->sources + in->count; s++) {
-        if (is_standby(s->response))
+        if (health_is_standby(s->response))
             check_reported(c, s);
         else if (s->origin == HEALTH_STANDBY_ENDPOINT)
             standby_add(c, s->endpoint,

@@ -838,6 +838,18 @@ static void write_days_left(FILE *out, const char *name, const char *of, const s
         fprintf(out, "%s{of=\"%s\"} %" PRId64 "\n", name, of, days);
 }
 
+static void write_urgency(FILE *out, const struct monitor *p, enum tls_file which, const char *name,
+                          const char *help)
+{
+    const struct tls_file_status clients = tls_file_status(p->tls_clients, which);
+    const struct tls_file_status members = tls_file_status(p->tls_members, which);
+    metrics_write_help(out, name, "gauge", help);
+    if (clients.is_loaded)
+        fprintf(out, "%s{of=\"clients\"} %d\n", name, (int)clients.urgency);
+    if (members.is_loaded)
+        fprintf(out, "%s{of=\"members\"} %d\n", name, (int)members.urgency);
+}
+
 static void write_tls(FILE *out, const struct monitor *p)
 {
     static const struct {
@@ -859,6 +871,13 @@ static void write_tls(FILE *out, const struct monitor *p)
         write_days_left(out, expiries[i].name, "clients", p->tls_clients, i);
         write_days_left(out, expiries[i].name, "members", p->tls_members, i);
     }
+    write_urgency(out, p, TLS_FILE_CERT, "holdfast_tls_certificate_urgency",
+                  "1 if a certificate in use expires within 90 days, 2 within 14, otherwise 0. The "
+                  "periods are proportionally shorter if it is valid for less than a year.");
+    write_urgency(
+        out, p, TLS_FILE_CA, "holdfast_tls_ca_urgency",
+        "1 if a trusted CA expires within 90 days, 2 if all do within 14, otherwise 0. The "
+        "periods are proportionally shorter if it is valid for less than a year.");
 }
 
 static void write_transfers(FILE *out, const struct node_counters *counters)

@@ -234,6 +234,8 @@ static bool fill_tls_file(const struct tls *tls, enum tls_file which, struct are
     holdfastpb__certificate_stats__init(stats);
     stats->days_left = status.days_left;
     stats->digest = status.digest;
+    stats->is_due = status.urgency >= TLS_URGENCY_DUE;
+    stats->is_critical = status.urgency == TLS_URGENCY_CRITICAL;
     *ret_stats = stats;
     return true;
 }

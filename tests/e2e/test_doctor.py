@@ -6,7 +6,7 @@ import base64
 import json
 
 from harness.certs import Authority
-from harness.cluster import Cluster, ctl, holdfastctl, leader_of, status, wait_until
+from harness.cluster import Cluster, ctl, holdfastctl, leader_of, run, status, wait_until
 from harness.faultfs import FaultFs
 from harness.faults import FAST
 from harness.rpc import Client, Put, alarm, pb, send_all
@@ -77,21 +77,23 @@ def test_a_cluster_whose_lease_has_expired_fails(tmp_path):
 
 def test_an_expiring_certificate(tmp_path):
     authority = Authority(str(tmp_path))
-    cert, key = authority.sign("server", days=5)
+    cert, key = authority.sign("server", days=5, age_days=360)
     with Cluster(1, [*FAST, "--cert-file", cert, "--key-file", key], node_class=TlsNode) as cluster:
         found = doctor(cluster.start().nodes[0].client_url, f"--cacert={authority.cert}")
-        assert "certificates warning: n1: the server certificate expires within" in found
+        assert "certificates failed: n1: the server certificate expires within" in found
         assert "failure-domains unknown: 1 voter has no zone" in found
 
 
 def test_an_expiring_ca_and_an_expired_crl(tmp_path):
-    authority, crl = Authority(str(tmp_path)), str(tmp_path / "crl.pem")  # the CA is valid for 30 days
+    authority, crl = Authority(str(tmp_path)), str(tmp_path / "crl.pem")
+    cas = tmp_path / "cas"
+    cas.write_bytes(run(["cat", authority.cert, authority.sign("old-ca", days=10, age_days=3640)[0]]).stdout)
     authority.run_ca("-gencrl", "-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z", "-out", crl)
     cert, key = authority.sign("client")
-    flags = server_flags(authority, "--trusted-ca-file", authority.cert, "--client-crl-file", crl)
+    flags = server_flags(authority, "--trusted-ca-file", str(cas), "--client-crl-file", crl)
     with Cluster(1, [*FAST, *flags], node_class=TlsNode) as cluster:
         wait_findings(cluster.start().nodes[0].client_url,
-                      "certificates warning: n1: a CA in --trusted-ca-file expires within 30 days",
+                      "certificates warning: n1: a CA in --trusted-ca-file expires within 1",
                       "certificates warning: n1: a CRL in --client-crl-file has expired",
                       flags=[f"--cacert={authority.cert}", f"--cert={cert}", f"--key={key}"])
 

@@ -211,7 +211,7 @@ def test_files_are_reloaded_when_they_change(authority):
             out.write("no certificate")
         node.wait_for("keeping the previous ones")
         ctl(node, f"--cacert={authority.cert}", "put", "a", "c")
-        successor.sign("new", days=5, into=files)
+        successor.sign("new", days=5, age_days=360, into=files)
         node.wait_for("reloaded TLS files")
         node.wait_for("the certificate expires soon")
         ctl(node, f"--cacert={successor.cert}", "put", "a", "d")
@@ -285,17 +285,19 @@ def test_an_expired_certificate_does_not_prevent_startup(authority):
 
 @pytest.mark.parametrize("expiring", ["intermediate", "dial", "dial-intermediate"])
 def test_the_earliest_expiry_of_the_presented_certificates_is_exported(authority, expiring):
-    files = {name: authority.sign(name, days=5 if name == expiring else 30) for name in ("peer", "dial")}
+    old = {"days": 5, "age_days": 360}
+    files = {name: authority.sign(name, **(old if name == expiring else {})) for name in ("peer", "dial")}
     culprit = files["peer" if expiring == "intermediate" else "dial"][0]
     if expiring != "dial":
         with open(culprit, "ab") as chain:
-            chain.write(run(["cat", authority.sign("intermediate", days=5)[0]]).stdout)
+            chain.write(run(["cat", authority.sign("intermediate", **old)[0]]).stdout)
     flags = server_flags(authority, "--peer-cert-file", files["peer"][0], "--peer-key-file", files["peer"][1],
                          "--peer-client-cert-file", files["dial"][0], "--peer-client-key-file", files["dial"][1])
     with Cluster(1, flags, node_class=TlsMember) as cluster:
         node = cluster.start().nodes[0]
         metrics = run(["curl", "-sfk", f"{node.client_url}/metrics"]).stdout.decode()
         assert re.search(r'^holdfast_tls_certificate_days_left{of="members"} [45]$', metrics, re.MULTILINE)
+        assert 'holdfast_tls_certificate_urgency{of="members"} 2\n' in metrics
         node.wait_for(f'"for":"members","file":"{culprit}"')
 
 

@@ -1,5 +1,6 @@
 """A test CA and its certificates, created with openssl."""
 
+import datetime
 import os
 import subprocess
 
@@ -40,8 +41,10 @@ class Authority:
                 os.path.join(self.directory, f"{name}.key"))
 
     def sign(self, name, common_name="", hosts="IP:127.0.0.1,DNS:localhost", days=30,
-             into=None):
-        """Returns the paths of the certificate and the key. Replaces the files in `into`, if given."""
+             into=None, age_days=0):
+        """Returns the paths of the certificate and the key. Replaces the files in `into`, if given.
+
+        The certificate was issued `age_days` ago, and expires in `days`."""
         cert, key = self.paths(name)
         request = os.path.join(self.directory, f"{name}.csr")
         extensions = os.path.join(self.directory, f"{name}.ext")
@@ -51,6 +54,11 @@ class Authority:
                 "-keyout", key, "-out", request, "-subj", f"/O=tests/CN={common_name or name}")
         openssl("x509", "-req", "-in", request, "-CA", self.cert, "-CAkey", self.key,
                 "-CAcreateserial", "-out", cert, "-days", str(days), "-extfile", extensions)
+        if age_days:
+            now = datetime.datetime.now(datetime.timezone.utc)
+            start, end = (f"{now + datetime.timedelta(days=offset):%Y%m%d%H%M%SZ}" for offset in (-age_days, days))
+            self.run_ca("-in", request, "-out", cert, "-notext", "-startdate", start, "-enddate", end,
+                        "-extfile", extensions)
         if into:
             os.replace(key, into[1])
             os.replace(cert, into[0])
@@ -70,11 +78,7 @@ class Authority:
 
     def sign_expired(self, name):
         """Returns an expired certificate and its key."""
-        cert, key = self.sign(name)
-        self.run_ca("-in", os.path.join(self.directory, f"{name}.csr"), "-out", cert, "-notext",
-                    "-startdate", "20200101000000Z", "-enddate", "20200102000000Z", "-extfile",
-                    os.path.join(self.directory, f"{name}.ext"))
-        return cert, key
+        return self.sign(name, days=-1, age_days=2)
 
     def revoke(self, *names):
         """Revokes the certificates, atomically replaces the CRL, and returns its path."""

@@ -366,9 +366,13 @@ tests:
     interval: 1m
     input_series:
       - {series: 'holdfast_tls_certificate_days_left{job="kv",instance="n1",of="clients"}', values: '13x5'}
-      - {series: 'holdfast_tls_certificate_days_left{job="kv",instance="n1",of="members"}', values: '14x5'}
+      - {series: 'holdfast_tls_certificate_days_left{job="kv",instance="n1",of="members"}', values: '0x5'} # valid for 24 hours
       - {series: 'holdfast_tls_ca_days_left{job="kv",instance="n1",of="clients"}', values: '29x5'}
       - {series: 'holdfast_tls_ca_days_left{job="kv",instance="n1",of="members"}', values: '30x5'}
+      - {series: 'holdfast_tls_certificate_urgency{job="kv",instance="n1",of="clients"}', values: '2x5'}
+      - {series: 'holdfast_tls_certificate_urgency{job="kv",instance="n1",of="members"}', values: '0x5'}
+      - {series: 'holdfast_tls_ca_urgency{job="kv",instance="n1",of="clients"}', values: '1x5'}
+      - {series: 'holdfast_tls_ca_urgency{job="kv",instance="n1",of="members"}', values: '0x5'}
       - {series: 'holdfast_tls_crl_days_left{job="kv",instance="n1",of="clients"}', values: '-1x5'}
       - {series: 'holdfast_tls_crl_days_left{job="kv",instance="n1",of="members"}', values: '0x5'}
     alert_rule_test:
@@ -386,6 +390,13 @@ tests:
             exp_annotations:
               summary: a CA that n1 trusts for clients expires in 29 days
               runbook: docs/runbook.md#holdfastcaexpires
+      - eval_time: 1m
+        alertname: HoldfastExpiryImminent
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv, instance: n1, of: clients}
+            exp_annotations:
+              summary: the certificate or CA of n1 for clients is about to expire, or has expired
+              runbook: docs/runbook.md#holdfastexpiryimminent
       - eval_time: 1m
         alertname: HoldfastCRLExpired
         exp_alerts:

@@ -80,7 +80,7 @@ static const struct {
       { "restorable_ms", "behind_ms", "base_age_ms", "verification_age_ms" } },
     { &holdfastpb__tls_stats__descriptor,
       { "clients", "peers", "clients_ca", "peers_ca", "clients_crl", "peers_crl" } },
-    { &holdfastpb__certificate_stats__descriptor, { "days_left" } },
+    { &holdfastpb__certificate_stats__descriptor, { "days_left", "is_due", "is_critical" } },
 };
 
 static bool is_allowed(const ProtobufCMessageDescriptor *message,

@@ -158,6 +158,58 @@ Test(tls_trust, the_digest_ignores_order_and_duplicates)
     cr_expect(strstr(error.message, "missing: No such file"), "%s", error.message);
 }
 
+/* ---- expiry ---- */
+
+/* Changes the dates of a root, relative to the filter's clock. */
+static void dates_set(const struct identity *id, long life_s, long left_s)
+{
+    struct io *io = loop_io(loop);
+    time_t now_s = (time_t)(io->ops->wall_ms(io) / 1000);
+    cr_assert(X509_time_adj(X509_getm_notBefore(id->cert), left_s - life_s, &now_s) &&
+              X509_time_adj(X509_getm_notAfter(id->cert), left_s, &now_s) &&
+              X509_sign(id->cert, id->key, EVP_sha256()));
+}
+
+Test(tls_trust, urgency_is_proportional_for_short_lived_certificates)
+{
+    enum { HOUR_S = 3600, YEAR_S = 365 * DAY_S };
+    static const struct {
+        long life_s, left_s;
+        enum tls_urgency urgency;
+    } rows[] = {
+        { 5 * YEAR_S, 91 * DAY_S, TLS_URGENCY_NONE },
+        { 5 * YEAR_S, 89 * DAY_S, TLS_URGENCY_DUE },
+        { 5 * YEAR_S, 15 * DAY_S, TLS_URGENCY_DUE },
+        { 5 * YEAR_S, 13 * DAY_S, TLS_URGENCY_CRITICAL },
+        { YEAR_S, 89 * DAY_S, TLS_URGENCY_DUE },
+        { 90 * DAY_S, 29 * DAY_S, TLS_URGENCY_NONE },
+        { 90 * DAY_S, 4 * DAY_S, TLS_URGENCY_DUE },
+        { 90 * DAY_S, 3 * DAY_S, TLS_URGENCY_CRITICAL },
+        { DAY_S, 8 * HOUR_S, TLS_URGENCY_NONE },
+        { DAY_S, 5 * HOUR_S, TLS_URGENCY_DUE },
+        { DAY_S, HOUR_S / 2, TLS_URGENCY_CRITICAL },
+        { DAY_S, -1, TLS_URGENCY_CRITICAL },
+    };
+    const struct identity *own = issue("own", NULL, 7);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        dates_set(own, rows[i].life_s, rows[i].left_s);
+        own_write(own);
+        tls_refresh(tls);
+        cr_expect_eq(tls_file_status(tls, TLS_FILE_CERT).urgency, rows[i].urgency, "row %zu", i);
+    }
+}
+
+Test(tls_trust, an_expiring_ca_is_critical_only_without_a_successor)
+{
+    dates_set(old_ca, 3650 * DAY_S, 13 * DAY_S);
+    cert_write("ca", "w", old_ca);
+    tls_refresh(tls);
+    cr_expect_eq(tls_file_status(tls, TLS_FILE_CA).urgency, TLS_URGENCY_CRITICAL);
+    cert_write("ca", "a", new_ca);
+    tls_refresh(tls);
+    cr_expect_eq(tls_file_status(tls, TLS_FILE_CA).urgency, TLS_URGENCY_DUE);
+}
+
 /* ---- connections to a plain OpenSSL peer, through memory ---- */
 
 struct peer {

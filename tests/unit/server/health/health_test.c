@@ -360,8 +360,11 @@ Test(health, capacity)
 
 Test(health, certificates)
 {
-    responses[0].peer.days_left = 13;
-    expect("certificates", HEALTH_WARNING, "n1: the peer certificate expires within 14 days");
+    responses[0].peer.days_left = 0;
+    expect("certificates", HEALTH_OK, "at least 0 days");
+    responses[0].peer.days_left = 89;
+    responses[0].peer.is_due = true;
+    expect("certificates", HEALTH_WARNING, "n1: the peer certificate expires within 90 days");
     responses[1].tls.peers = NULL;
     expect("certificates", HEALTH_WARNING, "n2 has no certificate for peers");
     responses[1].stats.tls = NULL;
@@ -370,16 +373,44 @@ Test(health, certificates)
     expect("certificates", HEALTH_FAILED, "n3: the server certificate has expired");
 }
 
+/* The report after the members' becomes a standby's, at two endpoints. */
+static struct response *add_standby(void)
+{
+    struct response *r = &responses[MEMBERS];
+    add_healthy_member();
+    state.n_members--;
+    set(MEMBERS, "holdfast_standby", 1);
+    r->view.is_read_only = true;
+    r->view.peer_url = text("https://s1:2380");
+    sources[1] = sources[2] = (struct health_source){ HEALTH_STANDBY_ENDPOINT,
+                                                      slice_of_text("s1:2379"), &r->stats, false };
+    return r;
+}
+
+Test(health, a_standbys_certificate_counts)
+{
+    struct response *standby = add_standby();
+    standby->server.days_left = 13;
+    standby->server.is_due = standby->server.is_critical = true;
+    expect("certificates", HEALTH_FAILED, "standby s1:2380: the server certificate expires within");
+    cr_assert_eq(report.finding_count, 13);
+    standby->view.cluster_id = 7;
+    expect("certificates", HEALTH_OK, "valid");
+}
+
 Test(health, cas_and_crls)
 {
     expect("certificates", HEALTH_OK, "at least 14 days");
     responses[0].ca.days_left = 29;
+    responses[0].ca.is_due = true;
     expect("certificates", HEALTH_WARNING, "n1: a CA in --trusted-ca-file expires within 30 days");
     responses[1].ca.days_left = -1;
     expect("certificates", HEALTH_WARNING, "n2: a CA in --peer-trusted-ca-file has expired");
     responses[2].crl.days_left = -1;
     expect("certificates", HEALTH_WARNING, "n3: a CRL in --client-crl-file has expired");
     expect("certificates", HEALTH_WARNING, "n3: a CRL in --peer-crl-file has expired");
+    responses[0].ca.is_critical = true;
+    expect("certificates", HEALTH_FAILED, "n1: a CA in --trusted-ca-file expires");
 }
 
 Test(health, backups_are_judged_by_the_leader)
