@@ -457,6 +457,7 @@ static void check_security(const struct check *c)
         if (security && security->has_auth && security->accepts_any_peer)
             unverified = m->name;
     }
+    health_compare_settings(c);
     if (is_withheld)
         health_note(c, HEALTH_UNKNOWN,
                     h->leader ? "Run doctor as a user with the root role."

@@ -25,6 +25,7 @@ void health_run_checks(struct check *c);
 void health_check_quorum(const struct check *c);
 void health_check_failure_domains(const struct check *c);
 void health_check_certificates(const struct check *c);
+void health_compare_settings(const struct check *c); /* part of the check of security */
 void health_check_standbys(const struct check *c);
 
 /* HEALTH_OK is recorded only if the check has found nothing else, so every check ends with it. */

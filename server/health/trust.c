@@ -1,10 +1,12 @@
-/* Judges what members and standbys trust: their certificates. */
+/* Judges what members and standbys trust: their certificates, and whether their security settings
+ * agree. */
 #include <inttypes.h>
 
 #include "base/utf8.h"
 #include "server/health/internal.h"
 
-enum { NODES_MAX = HEALTH_MEMBERS_MAX + HEALTH_STANDBYS_MAX };
+enum { NODES_MAX = HEALTH_MEMBERS_MAX + HEALTH_STANDBYS_MAX, SETTINGS_MAX = 32 };
+_Static_assert(NODES_MAX <= 64, "a set of nodes is a uint64_t");
 
 /* The members and standbys that have sent a report. */
 struct nodes {
@@ -125,4 +127,66 @@ void health_check_certificates(const struct check *c)
     }
     health_note(c, HEALTH_OK, "",
                 "the members' certificates are valid for at least %" PRId64 " days", days_min);
+}
+
+/* ---- security settings ---- */
+
+/* Returns NULL if the node does not report it: it is older, or the user lacks the root role. */
+static const Holdfastpb__SecuritySetting *setting_of(const struct reporter *n, const char *flag)
+{
+    const Holdfastpb__SecurityStats *security = n->report->security;
+    for (size_t i = 0; security && i < security->n_settings && i < SETTINGS_MAX; i++)
+        if (strcmp(security->settings[i]->flag, flag) == 0)
+            return security->settings[i];
+    return NULL;
+}
+
+/* Returns a bit for each node that reports this flag: with the same value, or with another. */
+static uint64_t nodes_with(const struct nodes *nodes, const Holdfastpb__SecuritySetting *setting,
+                           bool is_same)
+{
+    uint64_t set = 0;
+    for (size_t i = 0; i < nodes->count; i++) {
+        const Holdfastpb__SecuritySetting *own = setting_of(&nodes->of[i], setting->flag);
+        set |= (uint64_t)(own && (own->value == setting->value) == is_same) << i;
+    }
+    return set;
+}
+
+static void names_add(struct buffer *text, const struct nodes *nodes, uint64_t set)
+{
+    for (size_t i = 0; i < nodes->count; i++)
+        if (set >> i & 1)
+            buffer_add_format(text, "%s%s", nodes->of[i].name, set >> i == 1 ? "" : ", ");
+}
+
+/* The first node that reports a setting is compared with the others, and the smaller side is named
+ * first, as the one that is probably wrong. */
+static void compare_setting(const struct check *c, const struct nodes *nodes, size_t i,
+                            const Holdfastpb__SecuritySetting *setting)
+{
+    uint64_t same = nodes_with(nodes, setting, true), other = nodes_with(nodes, setting, false);
+    if (other == 0 || (size_t)__builtin_ctzll(same | other) != i)
+        return;
+    uint64_t fewer = __builtin_popcountll(same) < __builtin_popcountll(other) ? same : other;
+    char names[HEALTH_TEXT_BYTES];
+    struct buffer text = buffer_text(names, sizeof names);
+    names_add(&text, nodes, fewer);
+    buffer_add_text(&text, " differs from that of ");
+    names_add(&text, nodes, (same | other) & ~fewer);
+    health_note(c, HEALTH_FAILED,
+                "Run `holdfastctl apply` if `init` created the cluster, or else give all nodes the "
+                "same setting (docs/security.md).",
+                "--%s of %s", setting->flag, names);
+}
+
+void health_compare_settings(const struct check *c)
+{
+    struct nodes nodes;
+    nodes_read(c, &nodes);
+    for (size_t i = 0; i < nodes.count; i++) {
+        const Holdfastpb__SecurityStats *security = nodes.of[i].report->security;
+        for (size_t k = 0; security && k < security->n_settings && k < SETTINGS_MAX; k++)
+            compare_setting(c, &nodes, i, security->settings[k]);
+    }
 }

@@ -28,6 +28,14 @@ struct rendering {
     uint64_t rendered_ms;
 };
 
+/* See SecuritySetting in operations.proto. */
+struct monitor_setting {
+    const char *flag;
+    uint64_t value;
+};
+
+enum { MONITOR_SETTINGS = 11 };
+
 struct monitor {
     struct http_env http;
     struct gateway gateway;
@@ -44,6 +52,7 @@ struct monitor {
     const char *host_id;              /* identifies the machine; NULL: unknown */
     const struct tls *tls_clients;    /* this and the next may be NULL */
     const struct tls *tls_members;
+    struct monitor_setting settings[MONITOR_SETTINGS];
     struct archives *archive;       /* NULL: none */
     struct log_sender *log_sender;  /* NULL: none */
     const struct standby *standby;  /* NULL: this is a member */

@@ -82,9 +82,33 @@ static bool fill_slowest(const struct api *api, struct arena *a,
     return true;
 }
 
-static bool fill_security(const struct api *api, struct arena *a,
+static bool fill_settings(const struct monitor *p, struct arena *a, Holdfastpb__SecurityStats *to)
+{
+    const struct monitor_setting files[] = {
+        { "trusted-ca-file", tls_file_status(p->tls_clients, TLS_FILE_CA).digest },
+        { "peer-trusted-ca-file", tls_file_status(p->tls_members, TLS_FILE_CA).digest },
+        { "client-crl-file", tls_file_status(p->tls_clients, TLS_FILE_CRL).digest },
+        { "peer-crl-file", tls_file_status(p->tls_members, TLS_FILE_CRL).digest },
+    };
+    enum { FILES = sizeof files / sizeof files[0], COUNT = FILES + MONITOR_SETTINGS };
+    Holdfastpb__SecuritySetting *settings = arena_alloc(a, COUNT * sizeof *settings);
+    to->settings = arena_alloc(a, COUNT * sizeof *to->settings);
+    if (!settings || !to->settings)
+        return false;
+    for (size_t i = 0; i < COUNT; i++) {
+        const struct monitor_setting *from = i < FILES ? &files[i] : &p->settings[i - FILES];
+        holdfastpb__security_setting__init(&settings[i]);
+        settings[i].flag = (char *)(uintptr_t)from->flag;
+        settings[i].value = from->value;
+        to->settings[to->n_settings++] = &settings[i];
+    }
+    return true;
+}
+
+static bool fill_security(const struct monitor *p, struct arena *a,
                           Holdfastpb__MemberStatsResponse *to)
 {
+    const struct api *api = p->api;
     const struct backup_keys *keys = api->options.backup_keys;
     to->security = arena_alloc(a, sizeof *to->security);
     if (!to->security)
@@ -96,7 +120,7 @@ static bool fill_security(const struct api *api, struct arena *a,
     if (keys)
         to->security->backup_recipients = pb_of_slice(
             slice_of(keys->recipients, keys->recipient_count * sizeof keys->recipients[0]));
-    return true;
+    return fill_settings(p, a, to->security);
 }
 
 static bool fill_backup(const struct archives *archive, struct arena *a,
@@ -263,7 +287,7 @@ static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, str
         node_witness_refresh(api->options.node);
     if (request->forgets_standby[0] != '\0' && p->log_sender)
         standby_forget(p->log_sender, request->forgets_standby);
-    if (!fill_security(api, a, to))
+    if (!fill_security(p, a, to))
         return false;
     to->id = node_status(api->options.node).member_id;
     to->history = node_history(api->options.node).id;

@@ -2,6 +2,8 @@
 
 import json
 import os
+import pathlib
+import re
 import shutil
 
 import pytest
@@ -85,6 +87,47 @@ def test_a_revoked_member_is_cut_off(authority, tmp_path):
         assert as_root(authority, revoked, "get", "key", "--consistency=s").stdout == b""
 
 
+def security_findings(result):
+    return "\n".join("{status}: {message}".format(**f) for f in json.loads(result.stdout)["findings"]
+                     if f["check"] == "security")
+
+
+def test_doctor_names_each_setting_that_differs(authority, repository, tmp_path_factory):
+    other = Authority(str(tmp_path_factory.mktemp("other")), "other")
+    cas, key = pathlib.Path(other.directory, "cas"), pathlib.Path(other.directory, "key")
+    cas.write_bytes(run(["cat", authority.cert, other.cert]).stdout)
+    key.write_text(64 * "a")
+    key.chmod(0o600)
+    authority.sign("root")
+    flags = [*mtls_flags(authority, "node"), "--backup-repository", repository, "--require-auth",
+             "--client-cert-allowed-cn=root,ann"]
+    differing = {"trusted-ca-file": cas, "peer-trusted-ca-file": cas, "client-crl-file": "",
+                 "peer-crl-file": other.revoke(), "client-cert-allowed-cn": "root", "peer-client-cert-auth": "false",
+                 "peer-cert-allowed-hostname": "localhost", "peer-skip-client-san-verification": "true",
+                 "require-auth": "false", "encryption-key": f"file:{key}", "audit-log": f"{other.directory}/audit",
+                 "auth-token": f"jwt,sign-method=ES256,priv-key={other.key}"}
+    with Cluster(1, flags, node_class=TlsMember) as cluster:
+        member = cluster.start().nodes[0]
+        same, odd = standbys = [
+            TlsMember(name, cluster.directory, *free_ports(2), [*flags, "--standby-of", member.peer_url, *more])
+            for name, more in [("same", ["--client-cert-allowed-cn=ann,root"]),
+                               ("odd", [f"--{flag}={value}" for flag, value in differing.items()])]]
+        cluster.nodes += [node.start() for node in standbys]
+        same.wait_ready()
+        odd.wait_ready()
+        found = security_findings(as_root(authority, member, "doctor", "-w", "json",
+                                          f"--standby-endpoints={same.client_url},{odd.client_url}", check=False))
+    named = rf"failed: --(\S+) of standby 127.0.0.1:{odd.peer_port} differs from that of n1, standby"
+    assert set(re.findall(named, found)) == set(differing), found
+
+
+def test_doctor_accepts_self_signed_members():
+    with Cluster(2, ["--auto-tls", "--peer-auto-tls"], node_class=TlsMember) as cluster:
+        found = security_findings(holdfastctl(cluster.start().nodes[0].client_url, "--insecure-skip-tls-verify",
+                                              "doctor", "-w", "json", check=False))
+    assert found.startswith("warning: authentication is disabled") and "\n" not in found
+
+
 def test_nodes_with_expired_certificates_recover_without_a_restart(authority, repository):
     """The members wait for a leader, and neither the standby nor the spare can reach them."""
     flags = [*mtls_flags(authority, "node"), "--backup-repository", repository]
@@ -93,13 +136,15 @@ def test_nodes_with_expired_certificates_recover_without_a_restart(authority, re
     with Cluster(2, flags, node_class=TlsMember) as cluster:
         first = cluster.start().nodes[0]
         as_root(authority, first, "put", "key", "value")
+        standby = TlsMember("standby", cluster.directory, *free_ports(2), [*flags, "--standby-of", cluster.peer_urls])
+        cluster.nodes.append(standby.start())
+        standby.wait_ready()
         for node in cluster.nodes:
             node.stop()
         for expired, path in zip(authority.sign_expired("expired"), files):
             os.replace(expired, path)
-        standby = TlsMember("standby", cluster.directory, *free_ports(2), [*flags, "--standby-of", cluster.peer_urls])
         spare = TlsMember("spare", cluster.directory, *free_ports(2), [*flags, "--spare", first.peer_url])
-        cluster.nodes += [standby, spare]
+        cluster.nodes.append(spare)
         for node in cluster.nodes:
             node.start()
         for node in cluster.nodes:

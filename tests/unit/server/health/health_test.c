@@ -12,6 +12,7 @@ static struct response {
     Holdfastpb__Statistic statistics[STATISTICS_MAX], *statistic_list[STATISTICS_MAX];
     Holdfastpb__Sample samples[SAMPLES], *sample_list[SAMPLES];
     Holdfastpb__SecurityStats security;
+    Holdfastpb__SecuritySetting setting, *setting_list;
     Holdfastpb__BackupStats backup;
     Holdfastpb__TlsStats tls;
     Holdfastpb__CertificateStats server, peer, ca, crl;
@@ -450,6 +451,30 @@ Test(health, security)
     expect("security", HEALTH_WARNING, "authentication is disabled");
     responses[2].stats.security = NULL;
     expect("security", HEALTH_UNKNOWN, "could not be read");
+}
+
+static void set_crl(struct response *r, uint64_t digest)
+{
+    r->setting = (Holdfastpb__SecuritySetting){ .flag = text("client-crl-file"), .value = digest };
+    r->setting_list = &r->setting;
+    r->security.settings = &r->setting_list;
+    r->security.n_settings = 1;
+}
+
+Test(health, security_settings_must_agree_where_they_are_reported)
+{
+    struct response *standby = add_standby();
+    set_crl(&responses[1], 7);
+    set_crl(&responses[2], 7);
+    expect("security", HEALTH_OK, "authentication is enabled");
+    set_crl(standby, 0);
+    expect("security", HEALTH_FAILED,
+           "--client-crl-file of standby s1:2380 differs from that of n2, n3");
+    cr_assert_eq(report.finding_count, 13);
+    cr_assert(strstr(report.findings[12].fix, "holdfastctl apply"));
+    set_crl(standby, 7);
+    set_crl(&responses[0], 8);
+    expect("security", HEALTH_FAILED, "of n1 differs from that of n2, n3, standby s1:2380");
 }
 
 Test(health, the_report_holds_the_worst_case)
