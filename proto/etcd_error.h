@@ -80,6 +80,8 @@
       "holdfast: a member is down or of an older version: see `holdfastctl upgrade`")             \
     X(ETCD_E_REPLACEMENT_PENDING, GRPC_FAILED_PRECONDITION,                                       \
       "holdfast: that member is part of a pending replacement; wait, or remove the learner")      \
+    X(ETCD_E_MEMBER_BANNED, GRPC_FAILED_PRECONDITION,                                             \
+      "holdfast: the member at that peer URL was removed, and must be added again")               \
     X(ETCD_E_MEMBER_UNARCHIVED, GRPC_FAILED_PRECONDITION,                                         \
       "holdfast: --if-empty=restore needs the previous membership change to be archived first; "  \
       "retry, or see `holdfastctl backup status`")                                                \

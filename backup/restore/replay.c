@@ -365,7 +365,7 @@ bool replay_create_cluster(struct replay *r, struct membership *members, uint64_
         return false;
     if (!batch_begin(r))
         return false;
-    membership_inherit_witness(members, &r->membership);
+    membership_inherit(members, &r->membership);
     enum machine_err err = machine_reset(r->machine, bump_revisions);
     if (err != MACHINE_OK)
         return apply_failed(r, replay_state(r)->applied.index, err);

@@ -63,7 +63,7 @@ struct kv_view *replay_view(struct replay *replay);
 bool replay_save(struct replay *replay) MUST_USE;
 
 /* Converts the store to that of a new cluster (machine_reset), and flushes it. Nothing can be
- * applied afterwards. `members` inherits the witness (membership_inherit_witness). */
+ * applied afterwards. `members` inherits the witness and the bans (membership_inherit). */
 bool replay_create_cluster(struct replay *replay, struct membership *members,
                            uint64_t bump_revisions) MUST_USE;
 

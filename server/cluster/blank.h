@@ -61,6 +61,10 @@ const char *node_blank_peer_url(const struct node *node);
 /* Records the outcome of the last request for an ID, for node_blank_describe. Copied. */
 void node_blank_on_join_attempt(struct node *node, const char *outcome);
 
+/* Records what the cluster needs the operator to do before it admits this node, or "". No other
+ * reason for waiting matters meanwhile. */
+void node_blank_set_hold(struct node *node, const char *why);
+
 /* Whether this node is empty, and the repository has its cluster's history. */
 bool node_blank_may_restore(const struct node *node);
 

@@ -96,6 +96,7 @@ struct options {
     uint64_t scrub_interval_ms;
     const char *if_empty_text;
     enum if_empty if_empty;
+    uint64_t added_ms;
     bool bootstrap_with_majority;
     uint64_t max_learners;
     uint64_t heartbeat_interval_ms;

@@ -105,6 +105,7 @@ static struct membership without_members(const struct membership *m)
     result.witness = m->witness;
     result.wants_witness = m->wants_witness;
     result.former_witness = m->former_witness;
+    result.bans = m->bans;
     result.removed_count = m->removed_count;
     memcpy(result.removed_ids, m->removed_ids, sizeof result.removed_ids);
     return result;
@@ -262,8 +263,11 @@ bool membership_needs_witness(const struct membership *m)
            !membership_is_joint(m);
 }
 
-void membership_inherit_witness(struct membership *m, const struct membership *before)
+void membership_inherit(struct membership *m, const struct membership *before)
 {
+    m->bans = before->bans;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        bans_lift(&m->bans, &m->members[i].peer);
     m->wants_witness = before->wants_witness;
     m->former_witness = before->witness.id != 0 ? before->witness.id : before->former_witness;
     m->witness = (struct raft_member){ 0 };
@@ -345,6 +349,7 @@ static Holdfastpb__MemberRecord *member_to_pb(const struct membership_member *fr
     pb->auto_promote = from->auto_promote;
     pb->replaces = from->replaces;
     pb->self_joined = from->is_self_joined;
+    pb->was_spare = from->was_spare;
     pb->zone = pb_string(from->zone);
     pb->leader_priority = from->leader_priority;
     pb->in_maintenance = from->is_in_maintenance;
@@ -356,6 +361,23 @@ static Holdfastpb__MemberRecord *member_to_pb(const struct membership_member *fr
         pb->incarnation = (ProtobufCBinaryData){ MEMBERSHIP_INCARNATION_BYTES, incarnation };
     }
     return pb->peer_urls && pb->client_urls ? pb : NULL;
+}
+
+static bool bans_to_pb(const struct bans *from, struct arena *a, Holdfastpb__Membership *pb)
+{
+    pb->n_bans = from->count;
+    pb->bans = arena_alloc(a, (from->count + 1) * sizeof *pb->bans);
+    for (uint32_t i = 0; pb->bans && i < from->count; i++) {
+        Holdfastpb__Ban *ban = pb->bans[i] = arena_alloc(a, sizeof *ban);
+        if (!ban)
+            return false;
+        holdfastpb__ban__init(ban);
+        ban->url_hash = from->list[i].url_hash;
+        ban->name_hash = from->list[i].name_hash;
+        ban->since_ms = from->list[i].since_ms;
+        ban->allows_spare = from->list[i].allows_spare;
+    }
+    return pb->bans != NULL;
 }
 
 bool membership_encode(const struct membership *m, struct arena *a, struct slice *ret_bytes)
@@ -379,7 +401,7 @@ bool membership_encode(const struct membership *m, struct arena *a, struct slice
         if (!members[i])
             return false;
     }
-    return pb_arena_pack(a, &pb.base, ret_bytes);
+    return bans_to_pb(&m->bans, a, &pb) && pb_arena_pack(a, &pb.base, ret_bytes);
 }
 
 static bool urls_of_pb(char **urls, size_t count, struct membership_urls *ret_urls)
@@ -410,6 +432,7 @@ static bool member_of_pb(const Holdfastpb__MemberRecord *pb, uint64_t id_before,
         .auto_promote = (enum auto_promote)pb->auto_promote,
         .replaces = pb->replaces,
         .is_self_joined = pb->self_joined,
+        .was_spare = pb->was_spare,
         .zone = pb->zone,
         .leader_priority = pb->leader_priority,
         .is_in_maintenance = pb->in_maintenance,
@@ -436,9 +459,21 @@ static bool removed_of_pb(struct membership *m, const Holdfastpb__Membership *pb
     return true;
 }
 
+static bool bans_of_pb(struct bans *bans, const Holdfastpb__Membership *pb)
+{
+    if (pb->n_bans > BANS_MAX)
+        return false;
+    for (size_t i = 0; i < pb->n_bans; i++)
+        bans->list[bans->count++] = (struct ban){ .url_hash = pb->bans[i]->url_hash,
+                                                  .name_hash = pb->bans[i]->name_hash,
+                                                  .since_ms = pb->bans[i]->since_ms,
+                                                  .allows_spare = pb->bans[i]->allows_spare };
+    return true;
+}
+
 static enum membership_err members_of_pb(struct membership *m, const Holdfastpb__Membership *pb)
 {
-    if (pb->n_members > RAFT_MEMBERS_MAX || !removed_of_pb(m, pb) ||
+    if (pb->n_members > RAFT_MEMBERS_MAX || !removed_of_pb(m, pb) || !bans_of_pb(&m->bans, pb) ||
         !config_witness_is_valid(pb->witness_id, pb->witness_roles))
         return MEMBERSHIP_E_MALFORMED;
     m->witness = (struct raft_member){ pb->witness_id, pb->witness_roles };

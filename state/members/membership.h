@@ -17,6 +17,7 @@
 #include "base/assert.h"
 #include "base/error.h"
 #include "raft/types.h"
+#include "state/members/ban.h"
 
 enum {
     MEMBERSHIP_URLS_MAX = 16,
@@ -65,6 +66,7 @@ struct membership_member {
     enum auto_promote auto_promote;                    /* for a learner */
     uint64_t replaces;   /* removed in the step that promotes this member; 0: none */
     bool is_self_joined; /* a learner that was added at its own request, and not by an operator */
+    bool was_spare;      /* a learner that the leader has chosen among the spares */
     const char *zone;    /* NULL and "": none */
     uint32_t leader_priority;
     bool is_in_maintenance;    /* under maintenance: must not lead or be replaced */
@@ -79,6 +81,7 @@ struct membership {
     struct membership_member members[RAFT_MEMBERS_MAX]; /* sorted by id, ascending */
     uint32_t removed_count;
     uint64_t removed_ids[MEMBERSHIP_REMOVED_MAX]; /* oldest first; none of them is a member */
+    struct bans bans;
     struct raft_member witness; /* as in raft_config; clients never see it as a member */
     bool wants_witness;         /* the leader adds one whenever membership_needs_witness */
     uint64_t former_witness;    /* of the cluster's predecessor, to be closed; 0: none */
@@ -124,8 +127,9 @@ bool membership_can_tie(const struct membership *m);
 bool membership_needs_witness(const struct membership *m);
 
 /* For a cluster that succeeds the one of `before`, which may be `m` itself. It must not share the
- * witness with the old members, so its leader closes that one and adds another. */
-void membership_inherit_witness(struct membership *m, const struct membership *before);
+ * witness with the old members, so its leader closes that one and adds another. It keeps the bans,
+ * except those on its own members. */
+void membership_inherit(struct membership *m, const struct membership *before);
 
 /* Whether clients see the member as a learner. A learner that was added as a voter is shown as a
  * voter, although it votes only once it has caught up. */

@@ -62,6 +62,14 @@ static bool is_being_replaced(const struct membership *m, uint64_t id)
     return false;
 }
 
+static bool is_banned(const struct membership *m, const struct member_change *change)
+{
+    const struct membership_member *old = membership_by_id(m, change->replaces);
+    return bans_exclude(&m->bans, (struct applicant){ .peer = &change->peer,
+                                                      .replaces = old ? old->name : NULL,
+                                                      .added_ms = change->added_ms });
+}
+
 static enum etcd_error member_add(struct membership *m, const struct member_change *change,
                                   unsigned role)
 {
@@ -75,6 +83,10 @@ static enum etcd_error member_add(struct membership *m, const struct member_chan
         return ETCD_E_MEMBER_NOT_FOUND;
     if (change->replaces != 0 && is_being_replaced(m, change->replaces))
         return ETCD_E_REPLACEMENT_PENDING;
+    /* The member that the node has asked may not have applied the removal. */
+    if (change->is_self_joined && is_banned(m, change))
+        return ETCD_E_MEMBER_BANNED;
+    bans_lift(&m->bans, &change->peer);
     struct membership_member member = {
         .id = change->id,
         .name = change->name ? change->name : "",
@@ -83,11 +95,20 @@ static enum etcd_error member_add(struct membership *m, const struct member_chan
         .auto_promote = change->auto_promote,
         .replaces = change->replaces,
         .is_self_joined = change->is_self_joined,
+        .was_spare = change->is_by_spare,
     };
     for (uint32_t i = 0; i < m->member_count && change->succeeds != 0; i++)
         if (m->members[i].replaces == change->succeeds)
             m->members[i].replaces = change->id;
     return error_of(membership_put(m, &member));
+}
+
+static enum etcd_error member_remove(struct membership *m, const struct member_change *change)
+{
+    const struct membership_member *known = membership_by_id(m, change->id);
+    if (known && change->type == MEMBER_REMOVE)
+        bans_add(&m->bans, known, change->removed_ms, change->is_by_spare);
+    return membership_remove(m, change->id) ? ETCD_OK : ETCD_E_MEMBER_NOT_FOUND;
 }
 
 static enum etcd_error role_set(struct membership *m, uint64_t id, unsigned from, unsigned to,
@@ -102,7 +123,7 @@ static enum etcd_error role_set(struct membership *m, uint64_t id, unsigned from
     member.roles = to;
     member.auto_promote = AUTO_PROMOTE_NO;
     member.replaces = 0;
-    member.is_self_joined = false;
+    member.is_self_joined = member.was_spare = false;
     return error_of(membership_put(m, &member));
 }
 
@@ -116,6 +137,7 @@ static enum etcd_error urls_set(struct membership *m, const struct member_change
         return error;
     struct membership_member member = *known;
     member.peer = change->peer;
+    bans_lift(&m->bans, &change->peer);
     return error_of(membership_put(m, &member));
 }
 
@@ -181,7 +203,8 @@ static enum etcd_error change_one(struct membership *m, const struct member_chan
     case MEMBER_DEMOTE:
         return role_set(m, change->id, RAFT_VOTER, RAFT_LEARNER, ETCD_E_MEMBER_NOT_FOUND);
     case MEMBER_REMOVE:
-        return membership_remove(m, change->id) ? ETCD_OK : ETCD_E_MEMBER_NOT_FOUND;
+    case MEMBER_DROP:
+        return member_remove(m, change);
     case MEMBER_SET_PEER_URLS:
         return urls_set(m, change);
     case MEMBER_MOVE:

@@ -26,7 +26,7 @@ enum member_change_type {
     MEMBER_ADD_VOTER,
     MEMBER_PROMOTE, /* a learner to a voter */
     MEMBER_DEMOTE,  /* a voter to a learner */
-    MEMBER_REMOVE,
+    MEMBER_REMOVE,  /* and ban its peer URLs (ban.h) */
     MEMBER_SET_PEER_URLS,
     MEMBER_SET_MAINTENANCE,
     MEMBER_WANT_WITNESS,   /* ignores `id`; the leader then creates and adds one */
@@ -34,6 +34,7 @@ enum member_change_type {
     MEMBER_ADD_WITNESS,    /* only by the leader itself, which has stored its record 0 */
     MEMBER_FORGET_WITNESS, /* only by the leader itself, which has closed the former witness */
     MEMBER_MOVE,           /* only by the leader itself: new URLs and generation, as a learner */
+    MEMBER_DROP, /* only by the leader itself: a removal after which the node may return */
 };
 
 struct member_change {
@@ -44,8 +45,11 @@ struct member_change {
     uint64_t replaces;              /* for a learner with auto_promote; 0: none */
     uint64_t succeeds; /* for adds: a removed member whose pending replacement now replaces this */
     const char *name;  /* with `succeeds`: that member's, which this one keeps; NULL: none */
-    uint32_t generation;    /* for MEMBER_MOVE: the one that it begins */
-    bool is_self_joined;    /* for a learner with auto_promote */
+    uint32_t generation; /* for MEMBER_MOVE: the one that it begins */
+    bool is_self_joined; /* for a learner with auto_promote */
+    uint64_t added_ms;   /* with is_self_joined: the node's --added-at */
+    uint64_t removed_ms; /* for MEMBER_REMOVE: the current Unix time */
+    bool is_by_spare;    /* for the addition and the removal by which a spare replaces a member */
     bool is_in_maintenance; /* for MEMBER_SET_MAINTENANCE */
 };
 

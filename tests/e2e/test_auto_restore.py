@@ -270,8 +270,9 @@ def test_the_other_volumes_are_lost_while_a_member_rejoins(backup, tmp_path_fact
         archive(cluster, backup, "real")
         archive_ends_with("neither")
         wipe(first)
-        wait_until(lambda: holdfastctl(others[0].endpoint, "member", "replace", "n1", check=False).returncode == 0)
+        wait_until(lambda: holdfastctl(others[0].endpoint, "member", "remove", "n1", check=False).returncode == 0)
         archive_ends_with("the removal")
+        holdfastctl(others[0].endpoint, "member", "add", "n1", "--peer-urls", first.peer_url)
         flags = first.flags
         first.flags = [*flags, "--listen-peer-urls", f"http://127.0.0.1:{free_ports(1)[0]}"]
         first.start()  # the leader cannot dial it, so it gets an ID but no entries
@@ -284,6 +285,10 @@ def test_the_other_volumes_are_lost_while_a_member_rejoins(backup, tmp_path_fact
         shutil.copytree(copy, backup.root)
         for node in cluster.nodes:
             node.start()
+        if archived == "the removal":
+            first.wait_for("was removed or replaced, and stays out")
+            wait_until(lambda: holdfastctl(others[0].endpoint, "member", "add", "n1", "--peer-urls", first.peer_url,
+                                           check=False).returncode == 0)
         assert get(first.wait_ready(), "key") == "real"
 
 
@@ -446,7 +451,7 @@ def test_an_initial_member_that_a_spare_has_replaced_is_not_waited_for(backup):
         assert [get(node, "key") for node in (first, second, spare)] == 3 * ["kept"]
 
 
-def test_a_former_member_that_returns_with_its_old_disk_joins_the_restored_cluster(backup):
+def test_a_former_member_that_returns_with_its_old_disk_can_be_added_to_the_restored_cluster(backup):
     with Cluster(3, [*flags_for(backup), "--election-timeout=500"]) as cluster:
         first, second, former = cluster.start().nodes
         archive(cluster, backup, "old")
@@ -460,7 +465,10 @@ def test_a_former_member_that_returns_with_its_old_disk_joins_the_restored_clust
         archive(cluster, backup, "kept")
         wipe(first, second)
         cluster.start()
-        cluster.nodes.append(former.start())
+        former.start().wait_for("was removed or replaced, and stays out")
+        wait_until(lambda: holdfastctl(cluster.endpoints, "member", "add", "n3", "--peer-urls", former.peer_url,
+                                       check=False).returncode == 0)
+        cluster.nodes.append(former)
         wait_voters(cluster, 3)
         assert get(former, "key") == "kept" and list(pathlib.Path(former.directory).glob("n3/member.old-*"))
 

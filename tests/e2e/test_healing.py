@@ -4,6 +4,7 @@ import glob
 import json
 import pathlib
 import shutil
+import time
 import urllib.error
 import urllib.request
 
@@ -48,6 +49,15 @@ def add_node(cluster, flags):
 def flags_like(node):
     """For a node that the other's --initial-cluster does not list."""
     return [*node.flags, "--join", listed_urls(node)]
+
+
+def add_again(cluster, node):
+    """The node has been started after its removal, and is not in cluster.nodes."""
+    node.wait_for(f"run `holdfastctl member add {node.name} --peer-urls={node.peer_url}`")
+    assert node.name not in members(cluster)
+    wait_until(lambda: holdfastctl(cluster.endpoints, "member", "add", node.name, "--peer-urls", node.peer_url,
+                                   check=False).returncode == 0)
+    cluster.nodes.append(node.wait_ready())
 
 
 def test_every_member_in_turn_loses_its_disk_twice():
@@ -182,6 +192,10 @@ def test_a_cluster_grows_and_shrinks_by_its_replica_count():
             holdfastctl(cluster.endpoints, "member", "remove", node.name)
             if not keeps_volume:
                 wipe(node)
+            node.start().wait_for("was removed or replaced, and stays out")
+            assert probe(node, "/livez")[0] == 200 and "member add" in probe(node, "/readyz")[1]
+            node.stop()
+            node.flags = [*node.flags, f"--added-at={time.time_ns() // 1_000_000}"]  # as the chart scales up
             node.start().wait_for("joining the cluster")
             wait_healthy(cluster)
             assert bool(glob.glob(f"{node.member_dir}.old-*")) == keeps_volume
@@ -342,7 +356,7 @@ def test_a_removed_member_rejoins_although_the_others_have_new_ids():
         for node in cluster.nodes:  # one member with its old ID would be enough to report the removal
             wipe(node).start().wait_ready()
             wait_healthy(cluster)
-        cluster.nodes.append(removed.start())
+        add_again(cluster, removed.start())
         wait_healthy(cluster)
         assert get(removed, "key") == "kept"
 
@@ -378,8 +392,7 @@ def test_a_removed_member_rejoins_although_only_one_former_peer_is_left(later_re
             added = holdfastctl(survivor.endpoint, "member", "add", "brief", "--learner",
                                 "--peer-urls=http://127.0.0.1:1", "-w", "json")
             holdfastctl(survivor.endpoint, "member", "remove", f"{json.loads(added.stdout)['member']['ID']:x}")
-        cluster.nodes.append(removed[0].start())
-        removed[0].wait_for("restarting to join it again").wait_ready()
+        add_again(cluster, removed[0].start().wait_for("restarting with an empty data directory"))
         assert get(removed[0], "key") == "kept"
 
 
@@ -392,6 +405,8 @@ def test_the_only_initial_member_rejoins_after_its_removal():
             wait_healthy(cluster)
         wait_until(lambda: holdfastctl(cluster.endpoints, "member", "remove", first.name, check=False) and
                    glob.glob(f"{first.member_dir}.old-*"))
+        cluster.nodes.remove(first)
+        add_again(cluster, first)
         wait_healthy(cluster)
         assert get(first, "key") == "kept"
 

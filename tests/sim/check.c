@@ -181,6 +181,8 @@ static void entry_take(struct sim_host *h, const struct node_debug_state *node,
         lease_clients_on_command(h->sim->lease_clients, node, entry->bytes);
     if (entry->type == RAFT_ENTRY_CONFIG && config_of_entry(entry->bytes, &config))
         check_config_learn(h->sim->check, timeline, &config);
+    if (entry->type == RAFT_ENTRY_CONFIG)
+        check_removals_in_entry(h, entry);
 }
 
 /* Whether the node's own journal must have the entry before it is applied. */
@@ -338,6 +340,7 @@ void sim_check_turn(struct sim_host *h)
         node->membership->member_count > 0) {
         struct raft_config initial = membership_to_raft_config(node->membership);
         check_config_learn(h->sim->check, timeline, &initial);
+        check_removals(h, node->membership, timeline->epoch);
     }
     h->could_vote |= node->may_vote;
     h->last_config = raft_config_in_force(node->raft);

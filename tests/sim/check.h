@@ -13,6 +13,7 @@
  *   before the journal has them (I3).
  * - A member's votes and acknowledgements survive a restart (check_promise.h).
  * - Elections and commits have a quorum (check_quorum.c).
+ * - A voter that was removed does not add itself again (check_removals.c).
  * - No member authorises requests with stale users after a restart (check_auth.c).
  * - A fenced cluster confirms no read or renewal, and consumes no revision (check_fence.c). */
 #ifndef TESTS_SIM_CHECK_H

@@ -74,6 +74,13 @@ struct check_fence {
     int64_t used;        /* revisions, in this epoch */
 };
 
+/* What the configurations of the newest epoch say about the member at a host's peer URL. */
+struct check_removal {
+    uint64_t voter_id; /* 0: there is none, or it is a learner */
+    bool is_moving;    /* a learner that has joined by itself replaces it */
+    bool is_out;
+};
+
 struct sim_check {
     /* The first entry that no member has applied, once it is committed. */
     struct {
@@ -93,6 +100,8 @@ struct sim_check {
     uint64_t auth_epoch; /* the highest that any member has enforced */
     struct check_auth_floor auth_floors[SIM_DAEMONS_MAX];
     struct check_fence fence;
+    uint64_t removals_epoch;
+    struct check_removal removals[SIM_DAEMONS_MAX];
 };
 
 /* check_auth.c. `is_first` is true in the first turn of a process. */
@@ -100,6 +109,10 @@ void check_auth_state(struct sim_host *h, const struct node_debug_state *node, b
 
 /* check_fence.c */
 void check_fence(struct sim_host *h, const struct node_debug_state *node);
+
+/* check_removals.c. Takes each membership as it is first applied. */
+void check_removals(struct sim_host *h, const struct membership *m, uint64_t epoch);
+void check_removals_in_entry(struct sim_host *h, const struct raft_entry *entry);
 
 /* check_timeline.c */
 struct check_timeline *check_timeline_newest(struct sim_check *check);

@@ -152,6 +152,7 @@ static bool part_make(struct fault_state *p, size_t at, enum member_change_type 
     case MEMBER_ADD_WITNESS:
     case MEMBER_FORGET_WITNESS:
     case MEMBER_MOVE:
+    case MEMBER_DROP:
         break;
     }
     return c->id != 0;

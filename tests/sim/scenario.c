@@ -14,20 +14,20 @@
 enum { EXIT_GOOD, EXIT_BAD, EXIT_USAGE, JOBS_MAX = 16, STANDBYS = 3 };
 
 static const struct scenario *const tables[] = {
-    scenarios_of_alarms,      scenarios_of_archiving,   scenarios_of_budgets,
-    scenarios_of_compression, scenarios_of_damage,      scenarios_of_disks,
-    scenarios_of_elections,   scenarios_of_fences,      scenarios_of_forcing,
-    scenarios_of_gaps,        scenarios_of_groups,      scenarios_of_healing,
-    scenarios_of_health,      scenarios_of_histories,   scenarios_of_incidents,
-    scenarios_of_integrity,   scenarios_of_leases,      scenarios_of_locks,
-    scenarios_of_long_lived,  scenarios_of_members,     scenarios_of_moves,
-    scenarios_of_operators,   scenarios_of_placement,   scenarios_of_reads,
-    scenarios_of_regions,     scenarios_of_restores,    scenarios_of_returns,
-    scenarios_of_root_user,   scenarios_of_round_trips, scenarios_of_sites,
-    scenarios_of_slow_disks,  scenarios_of_spares,      scenarios_of_stale_disks,
-    scenarios_of_standbys,    scenarios_of_storage,     scenarios_of_switchovers,
-    scenarios_of_upgrades,    scenarios_of_users,       scenarios_of_watches,
-    scenarios_of_writes,      scenarios_of_years,
+    scenarios_of_alarms,      scenarios_of_archiving,  scenarios_of_budgets,
+    scenarios_of_compression, scenarios_of_damage,     scenarios_of_disks,
+    scenarios_of_elections,   scenarios_of_fences,     scenarios_of_forcing,
+    scenarios_of_gaps,        scenarios_of_groups,     scenarios_of_healing,
+    scenarios_of_health,      scenarios_of_histories,  scenarios_of_incidents,
+    scenarios_of_integrity,   scenarios_of_leases,     scenarios_of_locks,
+    scenarios_of_long_lived,  scenarios_of_members,    scenarios_of_moves,
+    scenarios_of_operators,   scenarios_of_placement,  scenarios_of_reads,
+    scenarios_of_regions,     scenarios_of_removals,   scenarios_of_restores,
+    scenarios_of_returns,     scenarios_of_root_user,  scenarios_of_round_trips,
+    scenarios_of_sites,       scenarios_of_slow_disks, scenarios_of_spares,
+    scenarios_of_stale_disks, scenarios_of_standbys,   scenarios_of_storage,
+    scenarios_of_switchovers, scenarios_of_upgrades,   scenarios_of_users,
+    scenarios_of_watches,     scenarios_of_writes,     scenarios_of_years,
 };
 
 static const char DRILLS[] = "drills";

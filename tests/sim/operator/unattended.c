@@ -304,6 +304,11 @@ static void test_grown_unarchived(struct scenario_run *s)
     world_advance(w, CALM_MS);
     WORLD_EACH (h, w)
         world_fault_set(h, WORLD_CUT_OFF);
+    const struct member_change again = { .type = MEMBER_ADD_LEARNER,
+                                         .peer = { 1, { added->host->peer_urls[0] } },
+                                         .auto_promote = AUTO_PROMOTE_HIDDEN };
+    error = scenario_change(s, scenario_leader(s), again);
+    scenario_expect(s, error == ETCD_OK, "the addition failed: %s", etcd_error_text(error));
     start(added);
     world_advance(w, CALM_MS);
     world_wipe(known);

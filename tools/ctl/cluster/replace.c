@@ -1,6 +1,6 @@
 /* member replace: replaces a member with a new one. At a different address this is a single step,
  * and the old member votes until the new one has caught up. At the same address, the old member
- * must be removed first. */
+ * must be removed first, which bans the address until the new one is added. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -70,6 +70,25 @@ static const char *url_to_join(const Holdfastpb__ClusterStateResponse *state, ui
     return NULL;
 }
 
+static bool add_again(const struct ctl *ctl, const Holdfastpb__MemberState *old,
+                      struct ctl_error *ret_error)
+{
+    CTL_ARENA(arena);
+    Etcdserverpb__MemberAddRequest request = ETCDSERVERPB__MEMBER_ADD_REQUEST__INIT;
+    request.peerurls = old->peer_urls;
+    request.n_peerurls = old->n_peer_urls;
+    const Etcdserverpb__MemberAddResponse *response =
+        ctl_call(ctl, &client_cluster_member_add, &request.base, &arena, ret_error);
+    if (response && response->member)
+        output_id(ctl->result, "member_id", response->member->id);
+    if (!response)
+        fprintf(stderr,
+                "%s was removed, but not added again; run `holdfastctl member add %s "
+                "--peer-urls=%s`\n",
+                ctl_state_name(old), ctl_state_name(old), old->peer_urls[0]);
+    return response != NULL;
+}
+
 static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state,
                              const Holdfastpb__MemberState *old, struct ctl_error *ret_error)
 {
@@ -81,9 +100,9 @@ static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterSta
             ret_error, CTL_EXIT_ERROR,
             "%s is still running: stop it first, or specify the peer URL of another machine", name);
     request.id = old->id;
-    if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, &arena, ret_error))
+    if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, &arena, ret_error) ||
+        !add_again(ctl, old, ret_error))
         return false;
-    output_null(ctl->result, "member_id"); /* assigned when it joins */
     const char *url = url_to_join(state, old->id);
     if (url == NULL)
         url = "PEER_URL_OF_ANY_MEMBER";
@@ -159,7 +178,7 @@ const struct ctl_command ctl_member_replace_command = {
     .arguments = "<member> [new peer URL]",
     .summary = "Replaces a member with a new one in a single step",
     .details = "The old member keeps its vote until the new one has caught up. Without a URL, the\n"
-               "member is removed so that it can rejoin at the same address after losing its disk.",
+               "member is removed and added again, to rejoin at its address with an empty disk.",
     .examples = "holdfastctl member replace n3\n"
                 "holdfastctl member replace n3 http://10.0.0.4:2380",
     .is_action = true,
