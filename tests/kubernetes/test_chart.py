@@ -251,6 +251,13 @@ def test_scaling(release, namespace):
         load.check()
     assert [(release.pod(i).uid, release.pod(i).start_count) for i in range(3)] == [(uid, 1) for uid in first]
 
+    release.ctl("member", "remove", "holdfast-4")
+    namespace.kubectl("delete", "pod/holdfast-4")
+    release.wait_log(4, "was removed or replaced, and stays out")
+    release.ctl("member", "add", "holdfast-4",
+                f"--peer-urls={re.search(r'--peer-urls=([^`]+)', release.pod(4).logs())[1]}")
+    release.wait_healthy()
+
     # The first three pods formed the cluster, but must not do so again while the others are away.
     namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
     namespace.kubectl("delete", "pvc", *(f"data-holdfast-{i}" for i in range(3)))

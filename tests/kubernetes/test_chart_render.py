@@ -169,6 +169,22 @@ def test_a_failed_upgrade_keeps_the_longer_list(namespace):
     assert "refusing to scale down from 3 to 1" in release.refusal()
 
 
+def test_only_a_scale_up_counts_as_adding_members(namespace):
+    def added_at():
+        return namespace.kubectl("get", "configmap/holdfast-scale-up", "--ignore-not-found",
+                                 "--output=jsonpath={.data.time}")
+    release = unscheduled(namespace)
+    release.apply(replicas=1)
+    release.apply()
+    assert not added_at()
+    release.apply(replicas=3)
+    first = int(added_at())
+    release.apply(autoCompactionRetention="2h")
+    assert int(added_at()) == first
+    release.apply(replicas=5)
+    assert int(added_at()) > first
+
+
 def test_a_rendered_list_is_not_a_hook():
     members, = of_kind(render({}), "ConfigMap")
     assert "helm.sh/hook" not in members["metadata"]["annotations"]

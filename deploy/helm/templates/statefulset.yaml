@@ -101,6 +101,9 @@ spec:
             - name: ZONE # empty before Kubernetes 1.35
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            - name: ETCD_ADDED_AT
+              valueFrom:
+                configMapKeyRef: {name: {{ $name }}-scale-up, key: time, optional: true}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
