@@ -23,6 +23,15 @@
  * generation, and a node that has it in its log refuses the earlier ones, so no quorum can count a
  * copy in place of the one that was moved.
  *
+ * If there is no quorum without that voter, no leader can take step 1. Only the operator can then
+ * rule out a copy, with `data-dir accept`, after which the member *claims* its new URL:
+ *   1. It saves the next generation by itself, and announces that and the URL in its Hello.
+ *   2. Its peers dial it there (node_config_follow_move), and elect a leader with its vote.
+ *   3. The leader commits MEMBER_MOVE with that generation, which shuts out the earlier ones. The
+ *      member remains a voter, since the quorum depends on it.
+ * Until step 3, a running copy could give the same vote to other members. After a crash, the node
+ * record resumes the claim, but only at the same location.
+ *
  * Thread: the event loop. */
 #ifndef SERVER_CLUSTER_MOVE_H
 #define SERVER_CLUSTER_MOVE_H
@@ -34,7 +43,7 @@
  * static. */
 const char *node_move_objection(const struct node *node);
 
-bool node_move_is_unreached(const struct node *node);
+void node_move_fill_hello(const struct node *node, struct peer_hello *hello);
 
 void node_move_on_join_request(struct node *node);
 

@@ -126,6 +126,7 @@ static void record_of_pb(const Holdfastpb__NodeRecord *pb, struct node_record *r
         .has_seen_twin = pb->has_seen_twin,
         .has_yielded = pb->has_yielded,
         .is_archived = pb->is_archived,
+        .is_sole_copy = pb->is_sole_copy,
         .bootstrap_bytes = pb->bootstrap.len,
         .initial_members_bytes = pb->initial_members.len,
     };
@@ -278,6 +279,7 @@ int record_save(struct io *io, int dir_fd, const struct node_record *record)
         .has_seen_twin = r->has_seen_twin,
         .has_yielded = r->has_yielded,
         .is_archived = r->is_archived,
+        .is_sole_copy = r->is_sole_copy,
     };
     return file_write(io, dir_fd, &pb);
 }

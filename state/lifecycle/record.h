@@ -112,6 +112,7 @@ struct node_record {
     bool has_seen_twin;       /* another installation owns the archive, so never restore it */
     bool has_yielded;         /* the directory must not be used again */
     bool is_archived;         /* it is being replaced, and the archive has all of its writes */
+    bool is_sole_copy;        /* the operator says so, and the cluster has yet to record the move */
     bool needs_rewrite;       /* not stored: a copy is damaged */
 
     size_t bootstrap_bytes;

@@ -151,9 +151,10 @@ static enum etcd_error member_move(struct membership *m, const struct member_cha
     if (member.generation >= change->generation)
         return ETCD_E_MEMBER_NOT_FOUND;
     member.generation = change->generation;
-    if (member.roles == RAFT_VOTER)
+    if (member.roles == RAFT_VOTER && !change->keeps_role) {
         member.auto_promote = AUTO_PROMOTE_HIDDEN;
-    member.roles = RAFT_LEARNER;
+        member.roles = RAFT_LEARNER;
+    }
     return error_of(membership_put(m, &member));
 }
 

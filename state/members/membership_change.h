@@ -33,7 +33,7 @@ enum member_change_type {
     MEMBER_REMOVE_WITNESS, /* ignores `id`; it is no longer wanted either */
     MEMBER_ADD_WITNESS,    /* only by the leader itself, which has stored its record 0 */
     MEMBER_FORGET_WITNESS, /* only by the leader itself, which has closed the former witness */
-    MEMBER_MOVE,           /* only by the leader itself: new URLs and generation, as a learner */
+    MEMBER_MOVE,           /* only by the leader itself: new URLs and generation */
     MEMBER_DROP, /* only by the leader itself: a removal after which the node may return */
 };
 
@@ -46,6 +46,7 @@ struct member_change {
     uint64_t succeeds; /* for adds: a removed member whose pending replacement now replaces this */
     const char *name;  /* with `succeeds`: that member's, which this one keeps; NULL: none */
     uint32_t generation; /* for MEMBER_MOVE: the one that it begins */
+    bool keeps_role;     /* for MEMBER_MOVE, which otherwise makes the member a learner */
     bool is_self_joined; /* for a learner with auto_promote */
     uint64_t added_ms;   /* with is_self_joined: the node's --added-at */
     uint64_t removed_ms; /* for MEMBER_REMOVE: the current Unix time */

@@ -7,7 +7,8 @@ import shutil
 import pytest
 
 from harness.backup import wait_archived
-from harness.cluster import HOLDFASTCTL, Cluster, Etcd, Node, free_ports, holdfastctl, run, status
+from harness.certs import Authority
+from harness.cluster import HOLDFASTCTL, Cluster, Etcd, Node, free_ports, holdfastctl, run, status, wait_until
 from harness.membership import get, put
 from harness.witness import wait_healthy, witness_add
 
@@ -169,6 +170,38 @@ def test_the_original_does_not_use_the_witness_once_its_copy_has_taken_over(tmp_
         b.kill()
         a.start().wait_for("cannot use the witness").wait_for("has another peer URL for this member")
         assert not status(a).get("leader")
+
+
+class TlsPeer(Node):
+    peer_host = "127.0.0.1"
+
+    @property
+    def peer_url(self):
+        return f"https://{self.peer_host}:{self.peer_port}"
+
+
+def test_the_operator_confirms_a_move_for_which_there_is_no_leader(tmp_path):
+    authority = Authority(str(tmp_path))
+    cert, key = authority.sign("peer")
+    with Cluster(3, node_class=TlsPeer, flags=["--peer-cert-file", cert, "--peer-key-file", key,
+                                               "--peer-trusted-ca-file", authority.cert]) as cluster:
+        moved, down, survivor = cluster.start().nodes
+        put(cluster, "key", "kept")
+        moved.stop()
+        put(cluster, "key", "kept")  # wait until there is a leader again
+        down.kill()
+        moved.peer_host = "127.0.0.2"
+        cert, key = authority.sign("moved", hosts="IP:127.0.0.1,IP:127.0.0.2")
+        moved.flags = [*moved.flags, "--peer-cert-file", cert, "--peer-key-file", key]
+        run([HOLDFASTCTL, "data-dir", "accept", "--unsigned", moved.data_dir])  # confirms something else
+        survivor.wait_for("no quorum")
+        moved.start().wait_for("no quorum").wait_for("only and latest directory").stop()
+        assert b"the cluster can split" in run([HOLDFASTCTL, "data-dir", "accept", moved.data_dir]).stdout
+        assert get(moved.start().wait_ready(), "key") == "kept"
+        wait_until(lambda: moved.peer_url in holdfastctl(survivor.endpoint, "member", "list").stdout.decode())
+        down.start().wait_ready()
+        survivor.kill()
+        wait_until(lambda: holdfastctl(moved.endpoint, "put", "key", "later", check=False).returncode == 0)
 
 
 def test_a_moved_single_member_archives_once_the_operator_confirms(tmp_path):

@@ -138,6 +138,18 @@ void data_directory_rearm(struct sim_host *h)
     ASSERT(offline_run(h, rearm_step));
 }
 
+static bool accept_step(struct sim_host *h)
+{
+    h->record->location = 0;
+    h->record->is_sole_copy = true;
+    return record_save_in(&h->proc->io, AT_FDCWD, h->flags.member_dir, h->record) == 0;
+}
+
+void data_directory_accept(struct sim_host *h)
+{
+    ASSERT(offline_run(h, accept_step));
+}
+
 /* ---- building ---- */
 
 static void on_closed(void *owner)

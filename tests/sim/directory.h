@@ -37,6 +37,9 @@ void data_directory_forge(struct sim_host *h, enum node_state state,
 /* Has the effect of one start without --force-new-cluster. The host must have no process. */
 void data_directory_rearm(struct sim_host *h);
 
+/* Has the effect of `holdfastctl data-dir accept`. The host must have no process. */
+void data_directory_accept(struct sim_host *h);
+
 /* Gives the host an empty directory for its store. */
 void data_store_clear(const struct sim_host *h);
 

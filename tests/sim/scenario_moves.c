@@ -1,6 +1,7 @@
 /* Members that return at another address, and copies of them (server/cluster/move.h). */
 
 #include "server/node/replica/state.h"
+#include "tests/sim/directory.h"
 #include "tests/sim/disk_copy.h"
 #include "tests/sim/scenario.h"
 
@@ -71,11 +72,9 @@ static void test_new_address(struct scenario_run *s)
     scenario_put(s, COPY, "key", "with its vote");
 }
 
-static void test_original_returns(struct scenario_run *s)
+static void expect_original_refused(struct scenario_run *s)
 {
-    copy_make(s);
-    scenario_start_node(s, COPY);
-    wait_moved(s);
+    scenario_host(s, ORIGINAL)->is_used = true;
     scenario_start_node(s, ORIGINAL);
     scenario_advance(s, STEP_MS);
     for (uint32_t ms = 0; ms < LONG_MS && !scenario_has_failed(s); ms += STEP_MS) {
@@ -86,6 +85,14 @@ static void test_original_returns(struct scenario_run *s)
         scenario_advance(s, STEP_MS);
     }
     scenario_put(s, COPY, "key", "after");
+}
+
+static void test_original_returns(struct scenario_run *s)
+{
+    copy_make(s);
+    scenario_start_node(s, COPY);
+    wait_moved(s);
+    expect_original_refused(s);
 }
 
 /* The original also claims the URL of its successor, which is down. */
@@ -149,6 +156,84 @@ static void test_mistyped_address(struct scenario_run *s)
     scenario_put(s, ORIGINAL, "key", "after");
 }
 
+/* ---- moves that the operator confirms ---- */
+
+static void accept_and_start(struct scenario_run *s)
+{
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(scenario_host(s, COPY));
+    scenario_host(s, ORIGINAL)->is_used = false;
+    data_directory_accept(scenario_host(s, COPY));
+    scenario_start_node(s, COPY);
+}
+
+/* Either of the two that are left may lead, and one loses power at some point of the move. */
+static void test_moved_without_leader(struct scenario_run *s)
+{
+    enum { DOWN = 1, SURVIVOR = 2 };
+    uint32_t victim = prng_below(&s->rng, 2) ? SURVIVOR : COPY;
+    copy_make(s);
+    sim_host_kill(scenario_host(s, DOWN));
+    scenario_start_node(s, COPY);
+    scenario_advance(s, LONG_MS);
+    scenario_expect(s, !sim_leader(s->sim), "the member has moved without the operator");
+    scenario_expect(s, strstr(sim_host_waits_for(scenario_host(s, COPY)), "data-dir accept"),
+                    "the member does not say how to end its wait");
+    accept_and_start(s);
+    scenario_advance(s, prng_below(&s->rng, 2 * SCENARIO_ELECTION_MS));
+    sim_host_cut_power(scenario_host(s, victim));
+    sim_host_power_on(scenario_host(s, victim));
+    scenario_start_node(s, victim);
+    wait_moved(s);
+    scenario_put(s, COPY, "key", "with its vote");
+    scenario_start_node(s, DOWN);
+    scenario_wait_serving(s, DOWN);
+    scenario_wait_caught_up(s, DOWN);
+    scenario_expect(
+        s, !scenario_has_failed(s) && !sim_host_node(scenario_host(s, COPY))->record.is_sole_copy,
+        "the confirmation outlasts the move");
+    expect_original_refused(s);
+}
+
+/* The member arrives while the leader has yet to notice that it has lost its quorum. */
+static void test_accepted_as_quorum_ends(struct scenario_run *s)
+{
+    copy_make(s);
+    scenario_host(s, ORIGINAL)->is_used = false;
+    uint32_t leader = scenario_leader(s);
+    sim_host_kill(scenario_host(s, leader == 1 ? 2 : 1));
+    accept_and_start(s);
+    scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
+    wait_moved(s);
+    scenario_put(s, COPY, "key", "with its vote");
+}
+
+static void test_accepted_with_leader(struct scenario_run *s)
+{
+    copy_make(s);
+    accept_and_start(s);
+    wait_moved(s);
+    expect_original_refused(s);
+}
+
+/* The directory is copied again after its claim has begun, and before any peer has heard of it. */
+static void test_accepted_once(struct scenario_run *s)
+{
+    struct sim_host *h = scenario_host(s, COPY);
+    copy_make(s);
+    for (uint32_t i = 1; i < MEMBERS; i++)
+        sim_host_kill(scenario_host(s, i));
+    accept_and_start(s);
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+    sim_host_kill(h);
+    h->flags.initial_advertise_peer_urls = h->peer_urls[1];
+    scenario_start_node(s, COPY);
+    scenario_start_node(s, 1);
+    scenario_advance(s, LONG_MS);
+    scenario_expect(s, !sim_leader(s->sim), "one confirmation has covered two moves");
+}
+
 const struct scenario scenarios_of_moves[] = {
     { "new-address", "a member that returns at another URL regains its vote", test_new_address,
       .nodes = 4, .spares = 1 },
@@ -161,6 +246,14 @@ const struct scenario scenarios_of_moves[] = {
     { "stale-copy-moves", "nor is one whose copy lacks entries", test_stale_copy, .nodes = 4,
       .spares = 1 },
     { "mistyped-address", "an unfinished move can be undone", test_mistyped_address, .nodes = 4,
+      .spares = 1 },
+    { "moved-without-leader", "the operator can confirm a move that no leader can record",
+      test_moved_without_leader, .nodes = 4, .spares = 1 },
+    { "accepted-as-quorum-ends", "also while the last leader is stepping down",
+      test_accepted_as_quorum_ends, .nodes = 4, .spares = 1 },
+    { "accepted-with-leader", "a needless confirmation does no harm", test_accepted_with_leader,
+      .nodes = 4, .spares = 1 },
+    { "accepted-once", "a confirmation holds for one location", test_accepted_once, .nodes = 4,
       .spares = 1 },
     { 0 },
 };

@@ -39,6 +39,10 @@ static enum ctl_exit record_print(const struct ctl *ctl, const struct node_recor
                "Another installation uses its archive, so it never restores automatically.");
     note_print(&o, "yielded", r->has_yielded,
                "It has yielded to another cluster or copy, and cannot be started.");
+    note_print(
+        &o, "sole_copy", r->is_sole_copy,
+        "It is confirmed as the member's only and latest directory, and may vote from a new\n"
+        "address. If a copy of it runs too, the cluster can split and lose writes.");
     note_print(&o, "archived", r->is_archived,
                "The archive had all of its writes when it was replaced.");
     return output_end(&o, NULL);
@@ -51,9 +55,12 @@ static int record_accept(const struct ctl *ctl, const char *member_dir, struct n
     int err = layout_lock(io, member_dir, &lock);
     if (err == 0)
         err = record_load(io, lock.dir_fd, r);
+    bool is_unsigned = ctl_flag_bool(&ctl->args, &unsigned_flag);
+    bool is_yielded = ctl_flag_bool(&ctl->args, &yielded_flag);
     r->location = 0;
-    r->requires_signatures &= !ctl_flag_bool(&ctl->args, &unsigned_flag);
-    r->has_yielded &= !ctl_flag_bool(&ctl->args, &yielded_flag);
+    r->is_sole_copy = !is_unsigned && !is_yielded; /* those confirm something else */
+    r->requires_signatures &= !is_unsigned;
+    r->has_yielded &= !is_yielded;
     if (err == 0)
         err = record_save(io, lock.dir_fd, r);
     layout_unlock(io, &lock);
@@ -113,8 +120,11 @@ const struct ctl_command ctl_data_dir_accept_command = {
     .name = "data-dir accept",
     .arguments = "<data directory>",
     .summary = "Confirms that a stopped member has moved, and is not a copy",
-    .details = "At its next start, the member accepts its name and peer URLs as they are then.\n"
-               "If the directory is a copy, make sure that the original never starts again.",
+    .details =
+        "At its next start, the member accepts its name and peer URLs as they are then, and\n"
+        "votes from there even if the cluster has no leader to record the move.\n"
+        "Run this only on the member's only and latest directory. A running copy would vote\n"
+        "too, which can split the cluster, and an older one may lack acknowledged writes.",
     .examples = "holdfastctl data-dir accept /var/lib/holdfast",
     .has_json = true,
     .run = accept_run,
