@@ -549,7 +549,8 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
     if (!set_defaults(o, error) ||
         !(path[0] != '\0' ? options_read_file(o, path, error)
                           : set_environment(o, environment, NULL, error) &&
-                                set_arguments(o, argc, argv, &has_other_arguments, error)))
+                                set_arguments(o, argc, argv, &has_other_arguments, error)) ||
+        !options_read_override(o, error))
         return false;
     read_bcrypt_cost(o);
     normalise(o);
@@ -563,6 +564,15 @@ bool options_load(struct options *o, const char *path, struct error *error)
     *o = (struct options){ 0 };
     arena_init(&o->texts, OPTIONS_VALUE_BYTES_MAX);
     return set_defaults(o, error) && options_read_file(o, path, error) &&
+           options_read_override(o, error) && set_derived_defaults(o, error);
+}
+
+bool options_load_text(struct options *o, const char *origin, struct slice text,
+                       struct error *error)
+{
+    *o = (struct options){ 0 };
+    arena_init(&o->texts, OPTIONS_VALUE_BYTES_MAX);
+    return set_defaults(o, error) && options_read_text(o, origin, text, error) &&
            set_derived_defaults(o, error);
 }
 

@@ -70,6 +70,7 @@ struct options {
     const char *member_dir; /* not a flag: storage/disk/layout.h */
     const char *wal_dir;    /* etcd's, for the conversion; "": the default */
     const char *config_file;
+    const char *override_file;
     struct options_urls listen_client_urls;
     struct options_urls advertise_client_urls;
     struct options_urls listen_peer_urls;
@@ -187,6 +188,9 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
 /* Reads a configuration file for a tool, without checking the settings against each other or this
  * machine. Needs options_done even after a failure. */
 bool options_load(struct options *o, const char *path, struct error *error) MUST_USE;
+/* Likewise for the text of such a file. `origin` names it in messages. Ignores any override. */
+bool options_load_text(struct options *o, const char *origin, struct slice text,
+                       struct error *error) MUST_USE;
 void options_done(struct options *o);
 
 /* Whether the initial cluster comes from DNS or a discovery service. */

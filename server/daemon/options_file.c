@@ -45,6 +45,7 @@ struct file {
     struct error *error;
     yaml_document_t document;
     uint32_t mapping_count;
+    bool is_override;
 };
 
 /* ---- nodes ---- */
@@ -176,12 +177,14 @@ static bool entry_read(struct file *f, const struct section *section, const yaml
     snprintf(name, sizeof name, "%s", text_of(key));
     for (char *c = name; *c != '\0'; c++)
         *c = (char)tolower((unsigned char)*c);
+    const struct flag *flag = flag_in_section(section, name);
+    if (flag && f->is_override && !value_set(f, flag, flag->initial))
+        return false;
     if (is_unset(value))
         return true;
     for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++)
         if (strcmp(section->name, sections[i].parent) == 0 && strcmp(name, sections[i].name) == 0)
             return mapping_read(f, &sections[i], value);
-    const struct flag *flag = flag_in_section(section, name);
     if (flag)
         return flag_set(f, flag, value);
     error_set(&warning, "%s:%zu: ignoring the unknown key %.60s; did you mean %s?", f->path,
@@ -252,21 +255,48 @@ static bool documents_read(struct file *f, yaml_parser_t *parser)
     return ok;
 }
 
-bool options_read_file(struct options *o, const char *path, struct error *error)
+static bool file_read(struct file *f)
 {
-    struct file f = { .options = o, .path = path, .error = error };
     yaml_parser_t parser;
-    FILE *file = fopen(path, "re");
+    FILE *file = fopen(f->path, "re");
+    if (!file && errno == ENOENT && f->is_override)
+        return true;
     bool is_readable = file && yaml_parser_initialize(&parser);
     bool ok = false;
     if (is_readable) {
         yaml_parser_set_input_file(&parser, file);
-        ok = documents_read(&f, &parser);
+        ok = documents_read(f, &parser);
         yaml_parser_delete(&parser);
     }
     if (!is_readable || ferror(file))
-        ok = error_set(error, "cannot read the configuration file %s: %s", path, strerror(errno));
+        ok = error_set(f->error, "cannot read the configuration file %s: %s", f->path,
+                       strerror(errno));
     if (file)
         fclose(file);
+    return ok;
+}
+
+bool options_read_file(struct options *o, const char *path, struct error *error)
+{
+    return file_read(&(struct file){ .options = o, .path = path, .error = error });
+}
+
+bool options_read_override(struct options *o, struct error *error)
+{
+    struct file f = { .options = o, .path = o->override_file, .error = error, .is_override = true };
+    return f.path[0] == '\0' || file_read(&f);
+}
+
+bool options_read_text(struct options *o, const char *origin, struct slice text,
+                       struct error *error)
+{
+    struct file f = { .options = o, .path = origin, .error = error };
+    yaml_parser_t parser;
+    if (!yaml_parser_initialize(&parser))
+        return error_set(error, "out of memory");
+    yaml_parser_set_input_string(&parser, text.size > 0 ? text.data : (const uint8_t *)"",
+                                 text.size);
+    bool ok = documents_read(&f, &parser);
+    yaml_parser_delete(&parser);
     return ok;
 }

@@ -43,6 +43,11 @@ void options_warn(struct options *o, const char *text);
 
 /* Reads a YAML mapping with flag names as keys (etcd's configuration file). */
 bool options_read_file(struct options *o, const char *path, struct error *error);
+bool options_read_text(struct options *o, const char *origin, struct slice text,
+                       struct error *error);
+
+/* Reads --override-file, if that exists. */
+bool options_read_override(struct options *o, struct error *error);
 
 /* options_auth.c */
 bool options_read_auth(struct options *o, struct error *error);

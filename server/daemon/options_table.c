@@ -24,6 +24,8 @@ static const struct flag *const flags[] = {
         "where to read etcd's log when converting its data; the journal is always in --data-dir"),
     OPTION(config_file, "config-file", FLAG_TEXT, "",
            "YAML file with flag names as keys; replaces all flags and environment variables"),
+    OPTION(override_file, "override-file", FLAG_TEXT, "",
+           "YAML file whose settings replace all others, if it exists; an empty value unsets one"),
     OPTION(zone, "zone", FLAG_TEXT, "",
            "failure domain of this member, such as a rack or datacenter"),
     OPTION(host_id, "host-id", FLAG_TEXT, "",

@@ -184,3 +184,22 @@ Test(options_file, an_overlong_line_is_rejected_instead_of_truncated)
     cr_assert_not(parse(text));
     cr_assert(strstr(error.message, ":1: "), "%s", error.message);
 }
+
+Test(options_file, an_override_replaces_and_unsets)
+{
+    char override[sizeof path + 16], text[256];
+    snprintf(override, sizeof override, "%s.override", path);
+    snprintf(text, sizeof text,
+             "override-file: %s\nname: n1\nzone: a\nbackup-repository: [file:///a, file:///b]\n",
+             override);
+    cr_assert(parse(text), "it need not exist: %s", error.message);
+    FILE *file = fopen(override, "we");
+    cr_assert(file && fputs("zone:\nbackup-repository: file:///c\n", file) >= 0 && fclose(file) == 0);
+    bool ok = parse(text);
+    unlink(override);
+    cr_assert(ok, "%s", error.message);
+    cr_assert_str_eq(o.name, "n1");
+    cr_assert_str_eq(o.zone, "");
+    cr_assert_eq(o.backup_repositories.count, 1);
+    cr_assert_str_eq(o.backup_repositories.texts[0], "file:///c");
+}
