@@ -54,10 +54,12 @@ static const char *lines_read(FILE *in, struct operator_keys *keks)
     return !why && keks->count == 0 ? "no key found" : why;
 }
 
+/* A service reads a file that belongs to root through its group. */
 static void warn_if_exposed(const char *path, FILE *in)
 {
     struct stat st;
-    if (fstat(fileno(in), &st) == 0 && S_ISREG(st.st_mode) && (st.st_mode & (S_IRWXG | S_IRWXO)))
+    if (fstat(fileno(in), &st) == 0 && S_ISREG(st.st_mode) &&
+        (st.st_mode & (S_IRWXG | S_IRWXO) & ~(st.st_uid == 0 ? (mode_t)S_IRGRP : 0)))
         LOG_WARNF("the encryption key file is accessible to other users; run chmod 600 on it",
                   log_text("file", path));
 }
