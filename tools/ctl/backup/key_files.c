@@ -92,15 +92,19 @@ static size_t signers_print(const struct backup_keys *keys, const struct signer 
 
 /* ---- the recovery key ---- */
 
-/* Returns the number of lines. */
-static size_t recovery_key_print(const struct ctl *ctl, const struct backup_keys *recovery,
-                                 FILE *out)
+size_t key_files_print_recovery_key(const struct backup_keys *recovery, const char *url, FILE *out)
 {
-    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
     fprintf(out, "# Recovery key for the backup%s%s\n", url[0] != '\0' ? " in " : "", url);
     size_t signer_count = signers_print(recovery, NULL, out);
     identities_print(recovery, out);
     return 1 + signer_count + recovery->identity_count;
+}
+
+static size_t recovery_key_print(const struct ctl *ctl, const struct backup_keys *recovery,
+                                 FILE *out)
+{
+    return key_files_print_recovery_key(recovery,
+                                        ctl_flag_text(&ctl->args, &source_repository_flag), out);
 }
 
 bool key_files_show_recovery_key(const struct ctl *ctl, const struct backup_keys *recovery,
@@ -127,16 +131,12 @@ bool key_files_show_recovery_key(const struct ctl *ctl, const struct backup_keys
 
 /* ---- files ---- */
 
-/* Closes `fd`. On failure, errno has the cause. */
-static bool file_write(const struct backup_keys *keys, int fd)
+bool key_files_print(const struct backup_keys *keys, FILE *file)
 {
     char text[KEYS_TEXT_BYTES];
     struct signer own;
-    FILE *file = signing_key_signer(&keys->signing_key, &own) ? fdopen(fd, "w") : NULL;
-    if (file == NULL) {
-        close(fd);
+    if (!signing_key_signer(&keys->signing_key, &own))
         return false;
-    }
     signing_key_format(&keys->signing_key, text);
     fprintf(file,
             "# Backup keys for holdfastd --backup-keys.\n"
@@ -153,7 +153,18 @@ static bool file_write(const struct backup_keys *keys, int fd)
     if (keys->identity_count > 0)
         fputs("# Decryption keys for standbys, oldest first.\n", file);
     identities_print(keys, file);
-    bool ok = fflush(file) == 0 && fsync(fd) == 0;
+    return true;
+}
+
+/* Closes `fd`. On failure, errno has the cause. */
+static bool file_write(const struct backup_keys *keys, int fd)
+{
+    FILE *file = fdopen(fd, "w");
+    if (file == NULL) {
+        close(fd);
+        return false;
+    }
+    bool ok = key_files_print(keys, file) && fflush(file) == 0 && fsync(fd) == 0;
     return fclose(file) == 0 && ok;
 }
 

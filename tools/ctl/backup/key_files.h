@@ -1,4 +1,4 @@
-/* key_files.h: what `backup init` and `backup rotate-keys` share: their flags, showing a new
+/* key_files.h: what the commands that generate backup keys share: their flags, showing a new
  * recovery key, and writing key files (backup/format/keys.h).
  *
  * Owner:    the caller, who wipes every struct backup_keys after use.
@@ -23,6 +23,11 @@ bool key_files_add_recipient(struct backup_keys *keys, const struct age_recipien
 /* Generates a decryption key, and adds it after the others. */
 bool key_files_add_identity(struct backup_keys *keys, struct age_recipient *ret_recipient,
                             struct ctl_error *ret_error) MUST_USE;
+
+/* Print the contents of a node's key file, and of the recovery key for the backup at `url`, which
+ * may be "". The second returns the number of lines. */
+bool key_files_print(const struct backup_keys *keys, FILE *file) MUST_USE;
+size_t key_files_print_recovery_key(const struct backup_keys *recovery, const char *url, FILE *out);
 
 /* Prints the signers and decryption keys. A lost recovery key would go unnoticed until a restore is
  * needed, so this fails unless the operator types the last key back in. */

@@ -13,6 +13,7 @@
 #include "tools/ctl/backup/key_files.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/probe.h"
+#include "tools/ctl/cluster/standby.h"
 #include "tools/ctl/commands.h"
 
 static const struct flag recovery_key_flag =
@@ -262,11 +263,6 @@ static bool standby_check(const struct ctl_probe *probe, const struct backup_key
 static bool standbys_check(const struct ctl *ctl, const struct backup_keys *next,
                            struct ctl_error *ret_error)
 {
-    static const struct client_method method = {
-        .path = "/holdfastpb.Operations/Standby",
-        .response = &holdfastpb__standby_response__descriptor,
-        .reads_only = true,
-    };
     const Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     if (ctl_flag_bool(&ctl->args, &no_standbys_flag))
         return true;
@@ -276,7 +272,7 @@ static bool standbys_check(const struct ctl *ctl, const struct backup_keys *next
                         "--endpoints, or pass --no-standbys");
     struct ctl_probes probes =
         ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count,
-                       &(struct ctl_probe){ .method = &method, .request = &request.base });
+                       &(struct ctl_probe){ .method = &standby_method, .request = &request.base });
     bool ok = probes.items != NULL || ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     for (size_t i = 0; ok && i < probes.count; i++) {
         ok = standby_check(&probes.items[i], next, ret_error);

@@ -181,6 +181,22 @@ void *ctl_call(const struct ctl *ctl, const struct client_method *method,
     return response;
 }
 
+const struct flag ctl_yes_flag = FLAG("yes", FLAG_BOOL, "false", "do not ask for confirmation");
+
+bool ctl_confirm(const struct ctl *ctl, const char *question, struct ctl_error *ret_error)
+{
+    char line[16];
+    if (ctl_flag_bool(&ctl->args, &ctl_yes_flag))
+        return true;
+    fprintf(ctl->out, "%s [y/N] ", question);
+    fflush(ctl->out);
+    if (fgets(line, sizeof line, ctl->in) == NULL)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "nothing was changed; to run unattended, pass --yes");
+    return line[0] == 'y' || line[0] == 'Y' ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "nothing was changed");
+}
+
 bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size)
 {
     struct buffer all = buffer_growable(CTL_INPUT_BYTES_MAX);

@@ -96,6 +96,11 @@ extern const struct flag ctl_cluster_flag;
 bool ctl_endpoints_choose(const struct ctl *ctl, struct slice *ret_endpoints, size_t *ret_count,
                           struct arena *arena, struct ctl_error *ret_error) MUST_USE;
 
+extern const struct flag ctl_yes_flag;
+
+/* Asks the operator, unless the command has --yes. */
+bool ctl_confirm(const struct ctl *ctl, const char *question, struct ctl_error *ret_error) MUST_USE;
+
 /* Reads the whole stream. The caller frees *ret_bytes. */
 bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size) MUST_USE;
 

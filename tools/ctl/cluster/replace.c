@@ -9,11 +9,6 @@
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"
 
-static const struct client_method member_replace = {
-    .path = "/holdfastpb.Operations/MemberReplace",
-    .response = &holdfastpb__member_replace_response__descriptor,
-};
-
 static void print_start(const Holdfastpb__MemberReplaceResponse *r, const char *old,
                         const char *url)
 {
@@ -43,7 +38,7 @@ static bool replace_elsewhere(const struct ctl *ctl, const Holdfastpb__MemberSta
     request.peer_urls = urls;
     request.n_peer_urls = 1;
     const Holdfastpb__MemberReplaceResponse *response =
-        ctl_call(ctl, &member_replace, &request.base, &arena, ret_error);
+        ctl_call(ctl, &ctl_member_replace, &request.base, &arena, ret_error);
     if (!response)
         return false;
     print_start(response, ctl_state_name(old), url);

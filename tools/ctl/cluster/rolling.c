@@ -1,5 +1,7 @@
 /* rolling-restart: restarts the members one at a time, the leader last, and only while all others
  * are healthy. */
+#include "tools/ctl/cluster/rolling.h"
+
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -75,8 +77,7 @@ static bool cluster_check(const struct ctl *ctl, struct restarted *r,
     return true;
 }
 
-/* Waits, before the first restart, for members that are lagging or have only just started. */
-static bool wait_until_healthy(const struct ctl *ctl, struct ctl_error *ret_error)
+bool rolling_wait_until_healthy(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     static const struct {
         uint32_t timeout_ms;
@@ -109,10 +110,10 @@ static bool wait_until_healthy(const struct ctl *ctl, struct ctl_error *ret_erro
 static bool wait_until_ready(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     enum { START_TIME_RESOLUTION_MS = 1000 };
-    if (!wait_until_healthy(ctl, ret_error))
+    if (!rolling_wait_until_healthy(ctl, ret_error))
         return false;
     clock_sleep_ms(START_TIME_RESOLUTION_MS);
-    return wait_until_healthy(ctl, ret_error);
+    return rolling_wait_until_healthy(ctl, ret_error);
 }
 
 /* Waits until r has restarted and all voters are healthy. */

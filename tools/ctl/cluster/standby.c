@@ -16,7 +16,7 @@ const struct flag standby_instead_of_flag =
 
 static const Holdfastpb__StandbyRequest query = HOLDFASTPB__STANDBY_REQUEST__INIT;
 
-static const struct client_method standby = {
+const struct client_method standby_method = {
     .path = "/holdfastpb.Operations/Standby",
     .response = &holdfastpb__standby_response__descriptor,
     .reads_only = true, /* idempotent */
@@ -40,7 +40,7 @@ Holdfastpb__StandbyResponse *standby_call(const struct ctl *ctl,
                                           const Holdfastpb__StandbyRequest *request,
                                           struct arena *arena, struct ctl_error *ret_error)
 {
-    return ctl_call(ctl, &standby, &request->base, arena, ret_error);
+    return ctl_call(ctl, &standby_method, &request->base, arena, ret_error);
 }
 
 Holdfastpb__StandbyResponse *standby_require(const struct ctl *ctl,
@@ -57,7 +57,7 @@ Holdfastpb__StandbyResponse *standby_require(const struct ctl *ctl,
 
 static struct ctl_probes standbys_probe(const struct ctl *ctl)
 {
-    const struct ctl_probe spec = { .method = &standby, .request = &query.base };
+    const struct ctl_probe spec = { .method = &standby_method, .request = &query.base };
     return ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &spec);
 }
 

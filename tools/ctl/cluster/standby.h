@@ -13,6 +13,7 @@ enum {
     STANDBY_TIMEOUT_MS = 60000, /* for each step of a promotion or switchover */
 };
 
+extern const struct client_method standby_method;
 extern const struct flag standby_instead_of_flag;
 extern const char standby_waiting_message[];
 extern const char standby_no_auth_message[];

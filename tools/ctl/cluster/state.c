@@ -14,6 +14,11 @@ const struct client_method ctl_cluster_state = {
     .reads_only = true,
 };
 
+const struct client_method ctl_member_replace = {
+    .path = "/holdfastpb.Operations/MemberReplace",
+    .response = &holdfastpb__member_replace_response__descriptor,
+};
+
 static const struct client_method maintenance = {
     .path = "/holdfastpb.Operations/Maintenance",
     .response = &holdfastpb__maintenance_response__descriptor,

@@ -37,7 +37,7 @@ void ctl_state_print_spares(FILE *out, const Holdfastpb__ClusterStateResponse *s
 /* Returns true if the member is up and caught up. */
 bool ctl_state_is_healthy(const Holdfastpb__MemberState *member);
 
-extern const struct client_method ctl_cluster_state;
+extern const struct client_method ctl_cluster_state, ctl_member_replace;
 /* Fetches any member's statistics; the endpoint forwards the request. */
 extern const struct client_method ctl_member_stats;
 /* Returns the start time of the member's process in Unix seconds, or 0 if it is unknown. */

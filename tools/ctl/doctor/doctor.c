@@ -1,4 +1,6 @@
 /* doctor: checks a running cluster, says what to fix, and writes a support bundle. */
+#include "tools/ctl/doctor/doctor.h"
+
 #include <errno.h>
 #include <string.h>
 
@@ -43,10 +45,15 @@ static const struct ctl_printer printer = {
     .formats = { [CTL_SIMPLE] = show_text, [CTL_JSON] = show_json },
 };
 
-static enum ctl_exit examine(const struct ctl *ctl, struct survey *survey)
+static enum ctl_exit examine(const struct ctl *ctl, struct survey *survey, uint64_t settle_ms)
 {
+    enum { POLL_MS = 500 };
     struct ctl_error error;
-    const struct health *h = survey_read(survey, &error);
+    uint64_t end_ms = clock_now_ms() + settle_ms;
+    const struct health *h;
+    while ((!(h = survey_read(survey, &error)) || h->status == HEALTH_FAILED) &&
+           clock_now_ms() < end_ms)
+        clock_sleep_ms(POLL_MS);
     if (!h)
         return ctl_report(ctl, &error);
     ctl_show(ctl, &printer, h);
@@ -57,17 +64,22 @@ static enum ctl_exit examine(const struct ctl *ctl, struct survey *survey)
     return h->status == HEALTH_UNKNOWN ? CTL_EXIT_BAD_CONNECTION : CTL_EXIT_SUCCESS;
 }
 
-static enum ctl_exit doctor_run(struct ctl *ctl)
+enum ctl_exit doctor_examine(const struct ctl *ctl, uint64_t settle_ms)
 {
     struct backup_keys keys = { 0 };
     struct error ignored; /* the recovery key may be kept offline */
     bool has_keys = keys_read(&keys, ctl_flag_text(&ctl->args, &source_keys_flag), &ignored);
     struct survey *survey = survey_open(
         ctl, &(struct survey_options){ .probes_witness = true, .keys = has_keys ? &keys : NULL });
-    enum ctl_exit code = examine(ctl, survey);
+    enum ctl_exit code = examine(ctl, survey, settle_ms);
     survey_close(survey);
     explicit_bzero(&keys, sizeof keys);
     return code;
+}
+
+static enum ctl_exit doctor_run(struct ctl *ctl)
+{
+    return doctor_examine(ctl, 0);
 }
 
 const struct ctl_command ctl_doctor_command = {

@@ -18,7 +18,6 @@ static const struct flag until_flag =
     FLAG("until", FLAG_TEXT, "", "last time or revision to undo (default now)");
 static const struct flag by_flag =
     FLAG("by", FLAG_TEXT, "", "undo only this user's changes; needs the archive");
-static const struct flag yes_flag = FLAG("yes", FLAG_BOOL, "false", "do not ask for confirmation");
 static const struct flag dismiss_flag =
     FLAG("dismiss", FLAG_BOOL, "false",
          "the incident was deliberate: end its warning, and change no keys");
@@ -186,17 +185,10 @@ static void result_print(const struct undo *u, bool is_dry)
 
 static bool confirm(const struct undo *u, struct ctl_error *ret_error)
 {
-    char line[16];
+    char question[80];
     size_t count = outcome_count(&u->plan, PENDING);
-    if (count == 0 || ctl_flag_bool(&u->ctl->args, &yes_flag))
-        return true;
-    fprintf(u->ctl->out, "Restore %zu of %zu keys? [y/N] ", count, u->plan.count);
-    fflush(u->ctl->out);
-    if (fgets(line, sizeof line, u->ctl->in) == NULL)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "nothing was changed; to run unattended, pass --yes");
-    return line[0] == 'y' || line[0] == 'Y' ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "nothing was changed");
+    snprintf(question, sizeof question, "Restore %zu of %zu keys?", count, u->plan.count);
+    return count == 0 || ctl_confirm(u->ctl, question, ret_error);
 }
 
 static bool keys_write(struct undo *u, struct ctl_error *ret_error)
@@ -480,7 +472,7 @@ static bool dispatch(struct undo *u, struct ctl_error *ret_error)
     if (args->argument_count == 1 && !has_scope)
         return incident_run(u, ret_error);
     if (args->argument_count > 0 || ctl_flag_bool(args, &dismiss_flag) ||
-        (!has_scope && ctl_flag_bool(args, &yes_flag)))
+        (!has_scope && ctl_flag_bool(args, &ctl_yes_flag)))
         return ctl_fail(
             ret_error, CTL_EXIT_BAD_ARGS,
             "name one incident, or else describe the changes with --prefix and --since");
@@ -517,6 +509,6 @@ const struct ctl_command ctl_undo_command = {
     .run = undo_run,
     .flags =
         CTL_COMMAND_FLAGS(&prefix_flag, &since_flag, &until_flag, &by_flag, &restore_dry_run_flag,
-                          &yes_flag, &dismiss_flag, &source_repository_flag, &source_cluster_flag,
-                          &source_keys_flag, &source_allow_unverified_flag),
+                          &ctl_yes_flag, &dismiss_flag, &source_repository_flag,
+                          &source_cluster_flag, &source_keys_flag, &source_allow_unverified_flag),
 };
