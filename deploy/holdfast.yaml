@@ -4,7 +4,7 @@
 # The documents referred to below are in /usr/share/doc/holdfast, or in share/doc/holdfast under
 # your installation prefix. For troubleshooting, see runbook.md.
 #
-# `holdfastctl init` writes a complete replacement for this file; see how-to/set-up-a-cluster.md. Otherwise,
+# `holdfastctl apply` writes a complete replacement for this file; see how-to/set-up-a-cluster.md. Otherwise,
 # edit the settings marked [cluster] on every machine. The service refuses to start until you have,
 # because its first start permanently determines the cluster that the data directory belongs to. For
 # a single member that only this machine can reach, just delete the setting initial-cluster.

@@ -43,11 +43,12 @@ nav:
       - Add an application: docs/how-to/add-an-application.md
       - Renew a certificate: docs/how-to/renew-certificates.md
       - Revoke a certificate: docs/how-to/revoke-a-certificate.md
+      - Rotate the CA or the backup keys: docs/how-to/rotate-the-ca-and-keys.md
+      - Recover the operator's directory: docs/how-to/recover-the-operators-directory.md
       - Issue JWTs: docs/how-to/issue-jwts.md
       - Open the console over mTLS: docs/how-to/open-the-console-over-mtls.md
       - Operations: docs/operations.md
-      - Add a member: docs/how-to/add-a-member.md
-      - Remove a member: docs/how-to/remove-a-member.md
+      - Add or remove a member: docs/how-to/change-the-members.md
       - Replace a member: docs/how-to/replace-a-member.md
       - Upgrade or restart: docs/how-to/upgrade.md
       - Runbook: docs/runbook.md

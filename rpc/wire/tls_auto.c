@@ -31,8 +31,8 @@ static bool is_unexpired(const char *cert_file)
     return is_valid;
 }
 
-bool tls_auto_make(struct tls_auto *self, const char *dir, const char *const *hosts,
-                   size_t host_count, uint32_t years, struct error *error)
+bool tls_auto_make(struct tls_auto *self, const char *dir, const char *hosts, uint32_t years,
+                   struct error *error)
 {
     ASSERT(years > 0 && years <= 100);
     if (!name_files(self, dir, error))
@@ -41,13 +41,8 @@ bool tls_auto_make(struct tls_auto *self, const char *dir, const char *const *ho
         return true;
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
         return error_set(error, "cannot create %.300s: %s", dir, strerror(errno));
-    const struct tls_issue request = {
-        .cert_file = self->cert_file,
-        .key_file = self->key_file,
-        .hosts = hosts,
-        .host_count = host_count,
-        .days = 365 * years,
-        .is_ca = true,
-    };
-    return tls_issue(&request, error);
+    const struct tls_issue request = { .purpose = TLS_FOR_ITSELF,
+                                       .hosts = hosts,
+                                       .days = 365 * years };
+    return tls_issue_files(&request, self->cert_file, self->key_file, error);
 }

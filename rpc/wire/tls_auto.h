@@ -16,8 +16,8 @@ struct tls_auto {
 };
 
 /* Creates `dir` (its parent must exist) and generates the files in it if they are missing or
- * expired. `hosts` lists the names and addresses that the certificate is valid for. */
-bool tls_auto_make(struct tls_auto *self, const char *dir, const char *const *hosts,
-                   size_t host_count, uint32_t years, struct error *error) MUST_USE;
+ * expired. `hosts` has the comma-separated names and addresses that it is valid for. */
+bool tls_auto_make(struct tls_auto *self, const char *dir, const char *hosts, uint32_t years,
+                   struct error *error) MUST_USE;
 
 #endif

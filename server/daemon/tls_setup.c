@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "base/buffer.h"
 #include "base/log.h"
 #include "rpc/wire/addr.h"
 #include "server/daemon/daemon.h"
@@ -54,16 +55,14 @@ static bool dir_make(char *path, const char *data_dir, const char *name, struct 
 static enum exit_code create_self_signed(const struct side *side, const struct options *o,
                                          struct tls_auto *self, struct error *error)
 {
-    struct addr_url parsed[OPTIONS_URLS_MAX];
-    const char *hosts[OPTIONS_URLS_MAX];
-    size_t count = 0;
+    struct addr_url parsed;
+    char hosts[OPTIONS_URLS_MAX * sizeof parsed.host + 1];
+    struct buffer list = buffer_text(hosts, sizeof hosts);
     for (size_t i = 0; i < side->listen_urls->count; i++) {
         const char *why;
         struct slice text = slice_of_text(side->listen_urls->texts[i]);
-        if (addr_parse_url(text, &parsed[count], &why) && !parsed[count].is_unix) {
-            hosts[count] = parsed[count].host;
-            count++;
-        }
+        if (addr_parse_url(text, &parsed, &why) && !parsed.is_unix)
+            buffer_add_format(&list, "%s,", parsed.host);
     }
     char dir[TLS_AUTO_PATH_BYTES];
     if (!dir_make(dir, o->data_dir, "", error) || !dir_make(dir, o->data_dir, "/fixtures", error))
@@ -71,7 +70,7 @@ static enum exit_code create_self_signed(const struct side *side, const struct o
     int n = snprintf(dir, sizeof dir, "%s/fixtures/%s", o->data_dir, side->fixtures_dir);
     struct error why = { "the path is too long" };
     if (n < 0 || (size_t)n >= sizeof dir ||
-        !tls_auto_make(self, dir, hosts, count, (uint32_t)o->self_signed_years, &why))
+        !tls_auto_make(self, dir, hosts, (uint32_t)o->self_signed_years, &why))
         return FAIL(error, EXIT_CODE_FAILURE, "--%sauto-tls: %.400s", side->prefix, why.message);
     return EXIT_CODE_OK;
 }

@@ -295,7 +295,7 @@ def test_certs_keeps_what_it_replaces_and_announces_a_new_ca(tmp_path):
     assert (tmp_path / "ca.key").read_text() == ca_key
     current = cert.read_text()
     (tmp_path / "ca.key").unlink()
-    assert b"cannot read the CA" in ctl("certs", tmp_path, "ben", check=False).stderr
+    assert b"ca.key is missing" in ctl("certs", tmp_path, "ben", check=False).stderr
     assert cert.read_text() == current and len(list(tmp_path.glob("ben.crt*"))) == 3
 
 

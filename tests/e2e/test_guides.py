@@ -6,7 +6,7 @@ import re
 import pytest
 
 from harness.cluster import Etcd
-from harness.deployment import Deployment, is_supported
+from harness.deployment import Deployment, as_tested, is_supported
 from harness.pages import DOCS, steps_of
 
 MEMBERS = [f"10.0.0.{i}" for i in (1, 2, 3)]
@@ -40,15 +40,17 @@ def command_count(steps):
 
 def test_the_number_of_commands():
     set_up = steps_of("how-to/set-up-a-cluster.md")[:-1]
-    assert set_up[-1].command.endswith(" doctor\n") and not set_up[-1].expected, "doctor must exit with 0"
-    assert command_count(set_up) == 8
+    assert command_count(set_up) == 2 and not set_up[-1].expected, "apply must exit with 0"
+    assert [command_count([step]) for step in steps_of("how-to/change-the-members.md")] == [2, 2], "an edit, and apply"
+    assert command_count(steps_of("how-to/replace-a-member.md")) == 2
+    assert command_count(steps_of("how-to/rotate-the-ca-and-keys.md")) == 2 + 2
     # The last step of these only reads a key.
     assert command_count(steps_of("how-to/restore-a-lost-cluster.md")[:-1]) == len(MEMBERS)
     assert command_count(steps_of("how-to/fail-over.md")[:-1]) == 1
 
 
 def test_every_guide_is_followed():
-    followed = set(re.findall(r'follow\("(.*)"\)', pathlib.Path(__file__).read_text()))
+    followed = set(re.findall(r'(?:follow\("|"how-to/)([\w-]+)', pathlib.Path(__file__).read_text()))
     assert {page.stem for page in DOCS.glob("how-to/*.md")} <= followed
 
 
@@ -77,13 +79,10 @@ def test_failover_and_failback(prod):
 
 def test_standbys_from_the_start(machines):
     machines.sh("""holdfastctl init --backup file:///srv/backup/prod --out prod \
-        $(for i in 1 2 3; do echo --member n$i=10.0.0.$i,zone=$i --standby s$i=10.1.0.$i,zone=$i; done) >printed
-        grep 'ssh 10.1' printed >standbys; bash -e standbys
-        grep 'ssh 10.0' printed >members; bash -e members
+        $(for i in 1 2 3; do echo --member n$i=10.0.0.$i,zone=$i --standby s$i=10.1.0.$i,zone=$i; done)
+        holdfastctl apply --yes prod
         mkdir .config; ln -s ~/prod/operator .config/holdfast""")
     machines.take(steps_of("how-to/set-up-standbys.md")[-1])
-    machines.follow("add-a-member")
-    machines.follow("remove-a-member")
     machines.follow("add-an-application")
     machines.follow("switch-over")
     machines.sh("holdfastctl --context prod/app put app/region second", "OK")
@@ -97,8 +96,7 @@ def test_standbys_from_the_start(machines):
 def test_membership(prod):
     prod.on(MEMBERS[2:], CRASH)
     prod.follow("diagnose-a-cluster")
-    prod.follow("add-a-member")
-    prod.follow("remove-a-member")
+    prod.follow("change-the-members")
     prod.follow("replace-a-member")
     prod.follow("upgrade")
 
@@ -108,9 +106,21 @@ def test_credentials(prod):
     prod.follow("open-the-console-over-mtls")
     prod.follow("renew-certificates")
     prod.follow("revoke-a-certificate")
+    prod.follow("rotate-the-ca-and-keys")
     prod.follow("issue-jwts")
     prod.sh("holdfastctl init --member n1=10.0.0.1 --backup file:///srv/backup/witness --out other")
     prod.sh("holdfastctl doctor --keys other/operator/recovery.key", "…\nfailed … to other keys than yours\n…")
+
+
+def test_a_lost_directory(prod):
+    prod.follow("add-an-application")
+    prod.sh("cp -r prod/app old-app; rm -r prod")
+    *recover, withdraw = steps_of("how-to/recover-the-operators-directory.md", as_tested)
+    for step in recover:
+        prod.take(step)
+    prod.sh("holdfastctl --context old-app put app/still works", "OK")
+    prod.take(withdraw)
+    prod.sh("holdfastctl --context prod/app get app/still", "app/still\nworks")
 
 
 def test_backups(prod):

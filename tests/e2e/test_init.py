@@ -1,8 +1,9 @@
-"""The files of `holdfastctl init`, and contexts. test_guides.py runs the clusters."""
+"""The files of `holdfastctl init` and `apply --files-only`, and contexts. test_apply.py runs the clusters."""
 
 import json
 import pathlib
 import shutil
+import time
 
 import pytest
 import yaml
@@ -10,6 +11,8 @@ import yaml
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, run
 
 MEMBERS = ["--member", "n1=10.0.0.1,zone=a", "--member", "n2=db.example.com", "--member", "n3=fd00::3"]
+DESCRIPTION = pathlib.Path("prod/cluster.yaml")
+APPLY = ["apply", "prod", "--files-only", "--yes"]
 
 
 @pytest.fixture
@@ -22,14 +25,19 @@ def repository(tmp_path, monkeypatch):
 
 @pytest.fixture
 def prod(repository):
-    init(*MEMBERS, "--backup", repository)
+    ctl("init", "--out", "prod", *MEMBERS, "--client", "app", "--backup", repository)
     return pathlib.Path("prod")
 
 
-def init(*flags):
-    """Returns the names of the directories that have changed."""
-    result = json.loads(run([HOLDFASTCTL, "init", "--out", "prod", "-w", "json", *flags]).stdout)
-    return [pathlib.Path(each["path"]).name for each in result["directories"] if each["has_changed"]]
+def edit(old, new):
+    assert old in DESCRIPTION.read_text()
+    DESCRIPTION.write_text(DESCRIPTION.read_text().replace(old, new))
+
+
+def apply(*flags):
+    """Returns the names that have got a new certificate."""
+    changes = json.loads(run([HOLDFASTCTL, *APPLY, "-w", "json", *flags]).stdout)["changes"]
+    return [line.split()[4].rstrip(",") for line in changes if line.startswith("Issue")]
 
 
 def refusal(*arguments):
@@ -46,71 +54,164 @@ def settings(name):
     return yaml.safe_load(pathlib.Path(f"prod/{name}/holdfast.yaml").read_text())
 
 
+def verify(cert, *flags, machine="n1"):
+    """Returns what openssl says with that machine's trust."""
+    result = run(["openssl", "verify", "-x509_strict", "-crl_check", f"-CAfile=prod/{machine}/ca.crt",
+                  f"-CRLfile=prod/{machine}/revoked.crl", *flags, cert], check=False)
+    return "OK" if result.returncode == 0 else result.stderr.decode()
+
+
 def test_a_repeated_run_changes_nothing(prod, repository):
     pathlib.Path("it's #1/holdfast-repository").unlink()  # as if it were not mounted
     before = contents()
-    assert init(*MEMBERS, "--backup", repository) == [] and contents() == before
+    assert apply() == [] and contents() == before
     assert settings("n1")["backup-repository"] == repository
     assert settings("n1")["initial-cluster"].endswith("n2=https://db.example.com:2380,n3=https://[fd00::3]:2380")
 
 
-def test_secrets_are_private(prod):
+def test_secrets_are_private_and_machines_have_none_of_roots(prod):
     assert prod.stat().st_mode & 0o77 == 0
     for path in prod.glob("*/*"):
-        assert path.suffix in (".crt", ".yaml") or path.stat().st_mode & 0o27 == 0, path
+        assert path.suffix in (".crt", ".crl", ".yaml", "") or path.stat().st_mode & 0o27 == 0, path
     assert {path.name for path in prod.glob("n1/*")} == \
-        {"holdfast.yaml", "ca.crt", "node.crt", "node.key", "backup.keys", "root.password"}
+        {"holdfast.yaml", "ca.crt", "revoked.crl", "node.crt", "node.key", "backup.keys", "cluster.yaml", "ledger"}
 
 
-def test_additions_keep_edits_and_keys(prod):
-    file = prod / "n1/holdfast.yaml"
-    file.write_text(file.read_text().replace("24h", "1h") + "# mine\nlog-outputs:\n- stderr")
-    before = {path: text for path, text in contents().items() if path.suffix in (".key", ".crt")}
-    assert init("--client", "app") == ["app", "n1"]
-    assert init("--standby", "s1=10.1.0.1") == ["app", "n1", "n2", "n3", "s1"]
-    assert before.items() <= contents().items() and "# mine\n" in file.read_text()
-    assert (settings("n1")["auto-compaction-retention"], settings("n1")["log-outputs"]) == ("1h", ["stderr"])
-    assert init("--renew", "n2") == ["n2"]
-    shutil.rmtree(prod / "s1")
-    init()
-    assert "standby-of" not in settings("n1") and "AGE-SECRET" not in (prod / "n1/backup.keys").read_text()
+def test_certificates_are_strictly_valid_for_five_years(prod):
+    edit("clients:", "load-balancers: [etcd.example.com]\nclients:")
+    assert apply() == ["n1", "n2", "n3"]
+    later = f"-attime={int(time.time()) + (5 * 365 - 1) * 86400}"
+    assert verify("prod/n3/node.crt", later, "-purpose=sslserver", "-verify_hostname=etcd.example.com") == "OK"
+    assert verify("prod/n3/node.crt", "-purpose=sslclient", "-verify_ip=fd00::3") == "OK"
+    assert verify("prod/app/client.crt", later, "-purpose=sslclient") == "OK"
+    assert "Next Update: Dec 31 23:59:59 9999" in run(["openssl", "crl", "-text", "-in", "prod/n1/revoked.crl"]).stdout.decode()
 
 
-def test_every_machine_can_move(prod):
-    before = settings("n1")
-    for name in ("n1", "n2", "n3"):
-        shutil.rmtree(prod / name)
-    init("--member", "n1=10.2.0.1")
-    assert settings("n1")["backup-repository"] == before["backup-repository"]
+@pytest.mark.native("faketime")
+@pytest.mark.parametrize("days, renewed", [(900, []), (920, ["n1", "n2", "n3", "app", "root"])])
+def test_certificates_are_renewed_after_half_their_life(prod, days, renewed):
+    said = run(["faketime", f"+{days} days", HOLDFASTCTL, *APPLY], env={"ASAN_OPTIONS": "verify_asan_link_order=0"})
+    assert [line.split()[5].rstrip(",") for line in said.stdout.decode().splitlines() if "half" in line] == renewed
+
+
+def test_a_new_machine_gets_the_settings_files_and_revocations(prod):
+    first = shutil.copy("prod/operator/root.crt", "first.crt")
+    assert apply("--renew", "root") == ["root"] and verify(first) == "OK"
+    assert apply("--revoke", "root") == ["root"]
+    (prod / "files").mkdir()
+    (prod / "files/key").write_bytes(b"\0\xff")
+    edit("standbys:\n", "standbys:\n  s1: {host: 10.1.0.1, log-outputs: [stderr, '/a, b'], quota-backend-bytes: ''}\n")
+    edit("settings:\n", "settings:\n  encryption-key: file:/etc/holdfast/key\n")
+    assert apply() == ["s1"]
+    assert "revoked" in verify(first, machine="s1") and verify("prod/operator/root.crt", machine="s1") == "OK"
+    assert settings("s1")["encryption-key"] == "file:/etc/holdfast/key" and (prod / "s1/key").read_bytes() == b"\0\xff"
+    assert settings("s1")["log-outputs"] == ["stderr", "/a, b"] and "quota-backend-bytes" not in settings("s1")
+    assert "AGE-SECRET" in (prod / "n1/backup.keys").read_text()
+
+
+def test_what_is_deleted_is_revoked(prod):
+    app, n1 = shutil.copy("prod/app/client.crt", "."), shutil.copy("prod/n1/node.crt", ".")
+    edit("  - app\n", "")
+    edit("10.0.0.1", "10.0.0.4")
+    assert "--revoke n1" in ctl(*APPLY) and not (prod / "app").exists()
+    assert "revoked" in verify(app) and verify(n1) == "OK", "it may still be a member"
+    assert apply("--revoke", "n1") == [] and "revoked" in verify(n1) and verify("prod/n1/node.crt") == "OK"
+
+
+def test_a_rotation_of_the_ca_keeps_revocations(prod):
+    leaked = shutil.copy("prod/app/client.crt", "leaked.crt")
+    apply("--revoke", "app")
+    old = shutil.copy("prod/app/client.crt", "old.crt")
+    assert apply("--rotate", "ca") == ["app", "root"] and apply("--rotate", "ca") == []
+    assert "revoked" in verify(leaked) and verify(old) == verify("prod/app/client.crt") == "OK"
+    assert apply("--finish", "ca") == ["n1", "n2", "n3"] and apply("--finish", "ca") == []
+    assert "unable to get local issuer" in verify(old) and verify("prod/app/client.crt") == "OK"
+
+
+def test_a_rotation_of_the_backup_keys_drops_none(prod):
+    def lines(name, prefix):
+        return {line for line in (prod / name).read_text().splitlines() if line.startswith(prefix)}
+
+    secret, public = lines("operator/recovery.key", "AGE"), lines("n1/backup.keys", "age1")
+    apply("--rotate", "backup-keys")
+    apply("--rotate", "backup-keys")
+    assert len(lines("operator/recovery.key", "AGE") - secret) == 1 and lines("n1/backup.keys", "age1") == public
+    offline = (prod / "operator/recovery.key").rename("offline.key")
+    assert "lacks its new key" in refusal(*APPLY, "--finish", "backup-keys")
+    offline.rename(prod / "operator/recovery.key")
+    apply("--finish", "backup-keys")
+    assert secret < lines("operator/recovery.key", "AGE") and not lines("n1/backup.keys", "age1") & public
+
+
+@pytest.mark.parametrize("old, new, message", [
+    ("10.0.0.1", "'10.0.0.1:2380'", "cluster.yaml:7: invalid host"),
+    ("10.0.0.1", "-oProxyCommand=x", "invalid host"),
+    ("10.0.0.1", "db.example.com", "same host"),
+    ("n1:", "../n1:", "invalid name"),
+    ("n1:", "root:", "reserved"),
+    ("n1:", "n2:", "appears twice"),
+    ("- app", "- n1", "in use"),
+    ("host: 10.0.0.1, ", "", "needs a host"),
+    ("  n1:", "n1:", "YAML"),
+    ("zone: a", "force-new-cluster: true", "override.yaml"),
+    ("settings:", "settings:\n  start-over: 1:1", "override.yaml"),
+    ("settings:", "settings:\n  Force-New-Cluster: true", "not a flag"),
+    ("settings:", "settings:\n  client-crl-file: ''", "is generated"),
+    ("settings:", "settings:\n  encrytion-key: x", "did you mean encryption-key"),
+    ("settings:", "settings:\n  election-timeout: soon", "not a non-negative integer"),
+    ("settings:", "audit-log: syslog\nsettings:", "under settings"),
+    ("it''s #1", "absent", "backup-repository"),
+    ("generation: 1", "", "generation"),
+])
+def test_a_mistake_changes_nothing(prod, old, new, message):
+    edit(old, new)
+    before = contents()
+    assert message in refusal(*APPLY) and contents() == before
+
+
+@pytest.mark.parametrize("flags", ["--revoke app", "--rotate ca,backup-keys --dry-run"])
+def test_a_plan_that_is_not_confirmed_changes_nothing(prod, flags):
+    before = contents()
+    run([HOLDFASTCTL, "apply", "prod", "--files-only", *flags.split()], check=False)
+    assert contents() == before
+
+
+def test_an_outdated_description_is_refused(prod):
+    outdated = DESCRIPTION.read_text()
+    edit("24h", "1h")
+    apply()
+    edit("generation: 2", "generation: 1")  # as after an interruption
+    apply()
+    DESCRIPTION.write_text(outdated)
+    assert "holdfastctl pull prod" in refusal(*APPLY)
 
 
 @pytest.mark.parametrize("flags, message", [
-    ("--member n4=10.0.0.4:2380", "without a scheme or port"),
-    ("--member n4=10.0.0.4,n5=10.0.0.5", "repeat the flag"),
-    ("--member ../n4=10.0.0.4", "invalid value"),
-    ("--member root=10.0.0.4", "reserved"),
-    ("--member n1=10.0.0.4", "in use"),
-    ("--client n1", "in use"),
-    ("--standby s1=10.0.0.1", "same host"),
-    ("--renew n9", "no machine or client"),
-    ("--member n4=10.0.0.4 --backup file:///no/such/directory", "--backup"),
+    ("--member n4=10.0.0.4:2380 --backup none", "without a scheme or port"),
+    ("--member n4=10.0.0.4,n5=10.0.0.5 --backup none", "repeat the flag"),
+    ("--member n4=10.0.0.4", "--backup is required"),
+    ("--member n4=10.0.0.4 --standby s1=10.1.0.1 --backup none", "need backup-repository"),
+    ("--member n4=10.0.0.4 --backup file:///no/such/directory", "backup-repository"),
 ])
-def test_a_mistake_changes_nothing(prod, flags, message):
+def test_init_writes_nothing_after_a_mistake(repository, flags, message):
+    assert message in refusal("init", "--out", "prod", *flags.split()) and not contents()
+
+
+def test_a_backup_can_be_added(repository):
+    ctl("init", "--out", "prod", *MEMBERS, "--backup", "none")
+    edit("settings:", f'settings:\n  backup-repository: "{repository}"')
+    apply()
+    assert settings("n2")["backup-keys"] and pathlib.Path("prod/operator/recovery.key").exists()
+
+
+@pytest.mark.parametrize("left", ["cluster.yaml", "operator", "n1", "app"])
+def test_part_of_a_directory_is_not_taken_for_a_new_cluster(prod, left):
+    for path in prod.iterdir():
+        if path.name != left:
+            run(["rm", "-r", path])
     before = contents()
-    assert message in refusal("init", "--out", "prod", *flags.split()) and contents() == before
-
-
-def test_a_backup_must_be_declined_and_can_be_added(repository):
-    assert "--backup is required" in refusal("init", "--out", "prod", *MEMBERS)
-    init(*MEMBERS, "--backup", "none")
-    assert "need --backup" in refusal("init", "--out", "prod", "--standby", "s1=10.1.0.1")
-    init("--backup", repository)
-    assert settings("n2")["backup-keys"]
-
-
-def test_a_missing_ca_is_not_replaced(prod):
-    shutil.rmtree(prod / "operator")
-    assert "would not trust a new CA" in refusal("init", "--out", "prod", "--client", "app")
+    assert "holdfastctl pull" in refusal("init", "--out", "prod", *MEMBERS, "--backup", "none")
+    assert "holdfastctl pull" in refusal(*APPLY) and contents() == before
 
 
 def test_what_overrides_a_context(prod, monkeypatch):

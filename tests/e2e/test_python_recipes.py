@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import run
-from harness.recipes import CHECKS, SecureCluster
+from harness.recipes import CHECKS, STRICT, SecureCluster
 
 RECIPES = Path(__file__).resolve().parents[2] / "examples/recipes/python"
 
@@ -40,7 +40,8 @@ def test_client_certificate(common_name, user):
     with SecureCluster(1) as cluster:
         [node] = cluster.nodes
         cluster.require_certificates()
-        cert, key = cluster.ca.sign(common_name)
+        cert, key = (f"{cluster.prod}/{common_name}/client.{kind}" for kind in ("crt", "key"))
         done = run(["env", f"ETCDCTL_ENDPOINTS={node.client_url}", f"ETCDCTL_CACERT={cluster.ca.cert}",
-                    f"ETCDCTL_CERT={cert}", f"ETCDCTL_KEY={key}", f"ETCDCTL_USER={user}", *command("lock"), "1"])
+                    f"ETCDCTL_CERT={cert}", f"ETCDCTL_KEY={key}", f"ETCDCTL_USER={user}", *command("lock"), "1"],
+                   env=STRICT)
         assert done.stdout.split()[1] == b"1"

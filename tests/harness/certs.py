@@ -27,11 +27,13 @@ def openssl(*arguments):
 
 
 class Authority:
-    """A CA that is signed by `issuer`, or self-signed if there is none."""
+    """A CA that is signed by `issuer`, or self-signed if there is none. In an operator's directory, it is that of `init`."""
 
     def __init__(self, directory, name="ca", issuer=None):
         self.directory = directory
         self.cert, self.key = self.paths(name)
+        if os.path.exists(f"{directory}/ledger"):
+            return
         openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
                 "-keyout", self.key, "-out", self.cert, "-days", "30", "-subj", f"/CN={name}",
                 *(["-CA", issuer.cert, "-CAkey", issuer.key] if issuer else []))

@@ -22,8 +22,10 @@ def is_supported():
     return run([*UNSHARE, "ip", "link", "add", "type", "veth"], check=False, env={"PATH": PATH}).returncode == 0
 
 
-def without_s3(text):
-    return re.sub(r"'s3://bucket/(\w+)\S*'", r"file:///srv/backup/\1", text)
+def as_tested(text):
+    """Replaces the bucket, and answers the prompts."""
+    text = re.sub(r"'s3://bucket/(\w+)\S*'", r"file:///srv/backup/\1", text)
+    return text.replace("holdfastctl apply prod", "holdfastctl apply --yes prod")
 
 
 class Deployment:
@@ -43,7 +45,7 @@ class Deployment:
         pid = self.world.pid
         result = run(["nsenter", f"--target={pid}", *([] if IS_ROOT else ["--user", "--preserve-credentials"]), "--net",
                       "--mount", f"--pid=/proc/{pid}/ns/pid_for_children", "bash", "-ec", f"cd; exec 2>&1\n{script}"],
-                     check=False, env={"PATH": PATH, "HOME": "/srv/home"}, timeout_s=2 * WAIT_S)
+                     check=False, env={"PATH": PATH, "HOME": "/srv/home"}, timeout_s=6 * WAIT_S)
         return result.returncode, result.stdout.decode()
 
     def take(self, step):
@@ -68,6 +70,12 @@ class Deployment:
         for host in hosts:
             self.sh(f"ssh {host} '{command}'")
 
+    def cut_power(self, host):
+        self.sh(f"ssh {host} systemctl kill --signal=KILL holdfast; touch /srv/machines/{host}/dead")
+
+    def boot(self, host):
+        self.sh(f"rm /srv/machines/{host}/dead; ssh {host} systemctl start --no-block holdfast")
+
     def follow(self, guide):
-        for step in steps_of(f"how-to/{guide}.md", without_s3):
+        for step in steps_of(f"how-to/{guide}.md", as_tested):
             self.take(step)

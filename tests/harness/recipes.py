@@ -1,7 +1,7 @@
 """Runs a recipe (examples/recipes), in any language, through the death of the cluster's leader.
 
 CHECKS maps the name of each recipe to a function that takes its command line. Each check starts its own cluster,
-with TLS and a user whose permissions cover only app/.
+with the certificates of `holdfastctl init`, and a user whose permissions cover only app/.
 """
 
 import contextlib
@@ -13,14 +13,16 @@ import tempfile
 import threading
 
 from harness.certs import Authority
-from harness.cluster import WAIT_S, Cluster, holdfastctl, wait_until
+from harness.cluster import WAIT_S, Cluster, ctl, holdfastctl, wait_until
 from harness.faults import FAST
-from harness.tls import TlsNode, server_flags
+from harness.tls import TlsNode
+
+STRICT = {"PYTHONPATH": os.path.join(os.path.dirname(__file__), "strict"), "PYTHONDONTWRITEBYTECODE": "1"}
 
 
 class Program:
     def __init__(self, command, env):
-        self.process = subprocess.Popen(command, env={**os.environ, **env}, stdin=subprocess.PIPE,
+        self.process = subprocess.Popen(command, env={**os.environ, **STRICT, **env}, stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True)
         self.lines = queue.SimpleQueue()
         threading.Thread(target=self.drain, daemon=True).start()
@@ -52,8 +54,11 @@ class SecureCluster(contextlib.ExitStack):
         super().__init__()
         self.ctl_flags = []
         with contextlib.ExitStack() as stack:
-            self.ca = Authority(stack.enter_context(tempfile.TemporaryDirectory()))
-            flags = server_flags(self.ca, *FAST, "--bcrypt-cost", "4", *flags)
+            self.prod = stack.enter_context(tempfile.TemporaryDirectory())
+            ctl("init", "--member=n1=127.0.0.1", "--client=app", "--client=nobody", "--backup=none", "--out", self.prod)
+            self.ca = Authority(f"{self.prod}/operator")
+            flags = [f"--cert-file={self.prod}/n1/node.crt", f"--key-file={self.prod}/n1/node.key", *FAST,
+                     "--bcrypt-cost", "4", *flags]
             self.nodes = stack.enter_context(Cluster(size, flags, node_class=node_class)).start().nodes
             for words in ("user add root:root", "role add root", "user grant-role root root",
                           "user add app:secret", "role add app", "user grant-role app app",

@@ -91,10 +91,10 @@ class Machine:
         self.cut_power()
         self.boot()
 
-    def call(self, script, check, online=False):
+    def call(self, script, check, online=False, **options):
         return run(["nsenter", f"--target={self.init()}", "--mount", "--uts", "--ipc", "--pid",
                     *([] if online else ["--net"]), "env", "-i", "-C", "/root", "HOME=/root",
-                    "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "bash", "-ec", script], check=check)
+                    "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "bash", "-ec", script], check=check, **options)
 
     def sh(self, script, online=False):
         """Runs a script as root in /root. `online` uses the host's network, for apt."""
@@ -118,15 +118,15 @@ def network_namespace(name):
 
 
 @contextlib.contextmanager
-def booted(directory):
-    """Three machines on one switch."""
+def booted(directory, count=3):
+    """Machines on one switch."""
     make_root()
     (directory / "backup").mkdir()
     with contextlib.ExitStack() as stack:
         stack.callback(shutil.rmtree, directory)
         switch = stack.enter_context(network_namespace(f"holdfast-{os.getpid()}"))
         switch("link add switch up type bridge")
-        machines = [Machine(directory, number) for number in (1, 2, 3)]
+        machines = [Machine(directory, number) for number in range(1, count + 1)]
         for machine in machines:
             ip = stack.enter_context(network_namespace(machine.network))
             switch(f"link add {machine.name} up master switch type veth peer eth0 netns {machine.network}")

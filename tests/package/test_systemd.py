@@ -8,7 +8,7 @@ import pytest
 
 from artifacts import HOST_ARCH, artifact, commands_after, older, package
 from harness.cluster import wait_until
-from harness.deployment import QUERY, without_s3
+from harness.deployment import QUERY, as_tested
 from harness.disks import damage_store
 from harness.pages import steps_of
 from machines import booted
@@ -56,7 +56,7 @@ def follow(machine, steps):
 
 
 def guide(name):
-    return steps_of(f"how-to/{name}.md", without_s3)
+    return steps_of(f"how-to/{name}.md", as_tested)
 
 
 def start(machines):
@@ -184,13 +184,12 @@ def test_a_member_restarts_itself_for_a_repair(machines):
 def test_tls_audit_logs_and_a_key_as_credential(machines):
     first = machines[0]
     first.sh(guide("set-up-a-cluster")[0].command)
+    first.sh("echo '  encryption-key: credential:holdfast-key' >>prod/cluster.yaml")
     for machine, audit in zip(machines, ("/var/log/holdfast/audit.log", "journald", "syslog")):
-        first.sh(f"tar -cC prod/{machine.name} --group holdfast . | ssh {machine.address} tar -xC /etc/holdfast")
+        first.sh(f"sed -i '/^  {machine.name}:/s|}}|, audit-log: {audit}}}|' prod/cluster.yaml")
         machine.sh("openssl rand -hex 32 | systemd-creds encrypt --name=holdfast-key - /etc/holdfast/key.cred")
         edit_unit(machine, "LoadCredentialEncrypted=holdfast-key:/etc/holdfast/key.cred")
-        add_setting(machine, "encryption-key: credential:holdfast-key")
-        add_setting(machine, f"audit-log: {audit}")
-    start(machines)
+    first.sh("holdfastctl apply --yes prod")
     client = "HOLDFASTCTL_CONTEXT=prod/operator "
     first.sh(client + "holdfastctl rolling-restart --unit holdfast")
     for machine in machines:

@@ -20,7 +20,7 @@ from harness.rpc import Client, pb
 NETWORK, CLIENT_PORT, PEER_PORT, HTTP_PORT = "127.0.23", 2379, 2380, 2381
 SET_BY_NODE = {"name", "data-dir", "listen-client-urls", "advertise-client-urls", "listen-peer-urls",
                "initial-advertise-peer-urls"}
-NOT_FOR_ETCD = {"initial-cluster-state", "if-empty", "initial-root-password-file", "quota-backend-bytes",
+NOT_FOR_ETCD = {"initial-cluster-state", "if-empty", "require-auth", "override-file", "quota-backend-bytes",
                 "backup-repository", "backup-keys"}
 # A saturated etcd would otherwise spend its time on logging every request.
 ETCD_FLAGS = [*nodes.FLAGS, "--warning-apply-duration=10s", "--warning-unary-request-duration=10s"]
@@ -56,10 +56,15 @@ class Deployed(nodes.Cluster):
             node = nodes.Node(f"n{number}", disk.path if disk else self.directory, CLIENT_PORT, PEER_PORT, [])
             node.program, node.scheme, node.address = self.system.program, "https", f"{NETWORK}.{number}"
             added.append(node)
-        members = [f"--member={n.name}={n.address}" for n in added if not (self.settings / n.name).exists()]
-        if members:
-            backup = [] if self.nodes else [f"--backup=file://{self.directory}/archive"]
-            run([self.ctl, "init", *members, *backup, "--out", self.settings])
+        unlisted = [node for node in added if not (self.settings / node.name).exists()]
+        if unlisted and not self.nodes:
+            run([self.ctl, "init", *(f"--member={n.name}={n.address}" for n in unlisted),
+                 f"--backup=file://{self.directory}/archive", "--out", self.settings])
+        elif unlisted:
+            file = self.settings / "cluster.yaml"
+            lines = "".join(f"  {n.name}: {{host: {n.address}}}\n" for n in unlisted)
+            file.write_text(file.read_text().replace("\nmembers:\n", f"\nmembers:\n{lines}"))
+            run([self.ctl, "apply", "--files-only", "--yes", self.settings])
         for node in added:
             node.flags = self.flags_of(node)
         self.nodes += added

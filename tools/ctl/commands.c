@@ -27,6 +27,8 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_check_datascale_command,
 
     &ctl_init_command,
+    &ctl_apply_command,
+    &ctl_pull_command,
     &ctl_member_list_command,
     &ctl_member_add_command,
     &ctl_member_remove_command,

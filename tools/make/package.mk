@@ -94,9 +94,9 @@ test-amd64 test-arm64: test-%: have-test-portable static-%
 	@tests/package/emulate tests/run unit build/$*
 	@tests/package/emulate tests/run e2e build/$* $(MARK)
 
-test-systemd: have-test-systemd ## follow docs/install.md on three booted Debian systems
+test-systemd: have-test-systemd ## follow the manual on booted Debian systems, with ssh
 	+@$(MAKE) -s packages ARCHES=$(HOST_ARCH)
-	@$(PYTEST) tests/package/test_systemd.py
+	@$(PYTEST) tests/package/test_systemd.py tests/package/test_lifetime.py
 
 test-portable: have-test-portable ## build, install and run from source in clean roots of Debian 12 and 13
 	@$(PYTEST) tests/package/test_portable.py

@@ -129,8 +129,10 @@ static bool node_files_create(struct backup_keys *keys, const char *path, const 
     return ok;
 }
 
-bool backup_keys_generate(const struct ctl *ctl, const char *path, const char *standby_path,
-                          const char *recovery_path, struct ctl_error *ret_error)
+/* Creates all of these key files, or none. An empty standby_path omits that file. With an empty
+ * recovery_path, the key is printed for confirmation, unless the command has --recipient. */
+static bool backup_keys_generate(const struct ctl *ctl, const char *path, const char *standby_path,
+                                 const char *recovery_path, struct ctl_error *ret_error)
 {
     struct backup_keys keys = { 0 };
     struct signer signer;

@@ -1,117 +1,87 @@
 /* certs: creates a simple CA and issues certificates, for getting started with mTLS. */
 #include <errno.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "rpc/wire/tls_issue.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/setup/certs.h"
+#include "tools/ctl/setup/description.h"
+#include "tools/ctl/setup/files.h"
 
-enum { DAYS = 365, CA_DAYS = 3650, HOSTS_MAX = 32, NAME_BYTES = 128 };
+enum { CA_DAYS = 3650 };
 
-struct certs_pair certs_pair_of(const char *dir, const char *stem)
+static bool ca_ensure(const char *dir, bool *ret_is_created, struct error *error)
 {
-    char cert[NAME_BYTES + 4], key[NAME_BYTES + 4];
-    snprintf(cert, sizeof cert, "%s.crt", stem);
-    snprintf(key, sizeof key, "%s.key", stem);
-    return (struct certs_pair){ path_join(dir, cert), path_join(dir, key) };
-}
-
-bool certs_ca_ensure(const char *dir, bool *ret_is_created, struct error *error)
-{
-    const struct certs_pair ca = certs_pair_of(dir, "ca");
+    struct files f = { .dir = dir };
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
         return error_set(error, "cannot create %.300s: %s", dir, strerror(errno));
-    *ret_is_created = access(ca.cert.text, F_OK) != 0;
-    if (!*ret_is_created)
-        return true;
-    if (access(ca.key.text, F_OK) == 0) /* it may be the only copy */
+    *ret_is_created = files_text(&f, "ca.crt") == NULL;
+    if (*ret_is_created && files_text(&f, "ca.key")) /* it may be the only copy */
         return error_set(error,
                          "%.300s exists without its certificate: copy ca.crt back from a member or "
                          "client, or use another directory for a new CA",
-                         ca.key.text);
-    const struct tls_issue wanted = {
-        .cert_file = ca.cert.text,
-        .key_file = ca.key.text,
-        .common_name = "holdfast authority",
-        .days = CA_DAYS,
-        .is_ca = true,
-    };
-    return tls_issue(&wanted, error);
+                         files_path(&f, "ca.key"));
+    if (error_is_set(&f.problem))
+        return error_set(error, "%s", f.problem.message);
+    const struct tls_issue wanted = { TLS_FOR_CA, "holdfast authority", .days = CA_DAYS };
+    return !*ret_is_created ||
+           tls_issue_files(&wanted, files_path(&f, "ca.crt"), files_path(&f, "ca.key"), error);
 }
 
-/* Renames the file, if it exists, to NAME.crt.SERIAL. */
-static bool cert_keep(const char *path, struct path *ret_kept, struct error *error)
+/* A certificate that is replaced stays valid, and revoking it requires the file. So it is copied to
+ * NAME.crt.SERIAL, whose path this returns in *ret_kept ("": none). */
+static bool cert_keep(struct files *f, const char *name, const char **ret_kept, struct error *error)
 {
-    char serial[TLS_SERIAL_TEXT_BYTES];
-    struct buffer kept = buffer_text(ret_kept->text, sizeof ret_kept->text);
-    if (access(path, F_OK) != 0)
+    struct tls_identity old;
+    *ret_kept = "";
+    if (files_text(f, name) == NULL)
         return true;
-    if (!tls_serial_read(path, serial, error))
-        return error_append(error, "; move it away to issue a new one");
-    buffer_add_format(&kept, "%s.%s", path, serial);
-    return rename(path, ret_kept->text) == 0 ||
-           error_set(error, "cannot rename %.300s: %s", path, strerror(errno));
-}
-
-bool certs_issue(const char *ca_dir, const struct certs_pair *pair, const char *name,
-                 const char *hosts, struct path *ret_kept, struct error *error)
-{
-    const struct certs_pair ca = certs_pair_of(ca_dir, "ca");
-    char hosts_text[PATH_MAX];
-    const char *each[HOSTS_MAX];
-    struct tls_issue wanted = {
-        .cert_file = pair->cert.text,
-        .key_file = pair->key.text,
-        .common_name = name,
-        .hosts = each,
-        .days = DAYS,
-        .ca_cert_file = ca.cert.text,
-        .ca_key_file = ca.key.text,
-    };
-    snprintf(hosts_text, sizeof hosts_text, "%s", hosts);
-    char *rest = hosts_text;
-    for (char *host; (host = strsep(&rest, ","));) {
-        if (wanted.host_count == HOSTS_MAX)
-            return error_set(error, "%s has more than %d hosts", name, HOSTS_MAX);
-        if (host[0] != '\0')
-            each[wanted.host_count++] = host;
-    }
-    if (!cert_keep(pair->cert.text, ret_kept, error))
-        return false;
-    if (tls_issue(&wanted, error))
-        return true;
-    if (ret_kept->text[0] != '\0' && rename(ret_kept->text, pair->cert.text) != 0)
-        error_append(error, "; the previous certificate is now %.300s", ret_kept->text);
-    return false;
+    if (!tls_identify((struct tls_pair){ .cert = files_get(f, name) }, &old))
+        return error_set(error,
+                         "%.300s is not a valid certificate; move it away to issue a new one",
+                         files_path(f, name));
+    const char *kept = str_format("%s.%s", name, old.serial);
+    files_put(f, kept, files_get(f, name), 0644);
+    *ret_kept = files_path(f, kept);
+    return true;
 }
 
 /* `spec` is NAME=HOST,HOST for a member, or NAME for a client. */
 static bool spec_issue(struct output *o, const char *dir, const char *spec, struct error *error)
 {
-    char name[NAME_BYTES];
-    struct path kept;
-    size_t size = strcspn(spec, "=");
-    if (size == 0 || size >= sizeof name || memchr(spec, '/', size))
+    struct files f = { .dir = dir };
+    const char *hosts = spec;
+    const char *name = str_next(&hosts, '=');
+    const char *kept;
+    if (name == NULL || name[0] == '\0' || strchr(name, '/'))
         return error_set(error, "invalid argument \"%.100s\": expected NAME=HOST,HOST or NAME",
                          spec);
-    snprintf(name, sizeof name, "%.*s", (int)size, spec);
-    if (strcmp(name, "ca") == 0)
+    if (str_equal(name, "ca"))
         return error_set(error, "the name \"%s\" is reserved for the CA", name);
-    const struct certs_pair pair = certs_pair_of(dir, name);
-    if (!certs_issue(dir, &pair, name, spec + size + (spec[size] == '='), &kept, error))
+    const struct tls_issue wanted = { hosts[0] != '\0' ? TLS_FOR_NODE : TLS_FOR_CLIENT,
+                                      name,
+                                      hosts,
+                                      DESCRIPTION_CERTIFICATE_DAYS,
+                                      { files_get(&f, "ca.crt"), files_get(&f, "ca.key") } };
+    struct tls_identity ca;
+    if (!tls_identify(wanted.ca, &ca) || ca.key.size == 0)
+        return error_set(error, "%.300s is missing, or is not the key of the CA certificate %.300s",
+                         files_path(&f, "ca.key"), files_path(&f, "ca.crt"));
+    const char *cert_file = files_path(&f, str_format("%s.crt", name));
+    const char *key_file = files_path(&f, str_format("%s.key", name));
+    if (!cert_keep(&f, str_format("%s.crt", name), &kept, error) || !files_commit(&f, error) ||
+        !tls_issue_files(&wanted, cert_file, key_file, error))
         return false;
-    printf("%s, %s\n", pair.cert.text, pair.key.text);
-    if (kept.text[0] != '\0')
+    printf("%s, %s\n", cert_file, key_file);
+    if (kept[0] != '\0')
         printf("    The previous certificate is kept as %s. It is valid until it expires or is "
                "revoked.\n",
-               kept.text);
+               kept);
     output_object(o, NULL);
     output_text(o, "name", name);
-    output_text(o, "cert_file", pair.cert.text);
-    output_text(o, "key_file", pair.key.text);
-    output_text(o, "previous_cert_file", kept.text);
+    output_text(o, "cert_file", cert_file);
+    output_text(o, "key_file", key_file);
+    output_text(o, "previous_cert_file", kept);
     output_close(o);
     return true;
 }
@@ -124,8 +94,7 @@ static enum ctl_exit certs_run(struct ctl *ctl)
     };
     size_t count = ctl->args.argument_count;
     const char *dir = count > 0 ? ctl_argument(ctl, 0) : "";
-    const struct certs_pair ca = certs_pair_of(dir, "ca");
-    bool is_good = count > 1 && certs_ca_ensure(dir, &is_created, &detail);
+    bool is_good = count > 1 && dir[0] != '\0' && ca_ensure(dir, &is_created, &detail);
     if (is_good && is_created)
         printf("Created a new CA, because %s had none. No existing cluster trusts it.\n", dir);
     if (is_good)
@@ -136,11 +105,12 @@ static enum ctl_exit certs_run(struct ctl *ctl)
     output_close(ctl->result);
     if (!is_good)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "certs: %s", detail.message);
+    const struct files f = { .dir = dir };
     printf(
         "%s is the CA certificate that members and clients must trust. Store %s in a safe place.\n",
-        ca.cert.text, ca.key.text);
-    output_text(ctl->result, "ca_cert_file", ca.cert.text);
-    output_text(ctl->result, "ca_key_file", ca.key.text);
+        files_path(&f, "ca.crt"), files_path(&f, "ca.key"));
+    output_text(ctl->result, "ca_cert_file", files_path(&f, "ca.crt"));
+    output_text(ctl->result, "ca_key_file", files_path(&f, "ca.key"));
     return CTL_EXIT_SUCCESS;
 }
 
@@ -153,7 +123,7 @@ const struct ctl_command ctl_certs_command = {
         "for the user of that name:\n"
         "    holdfastctl certs certs n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 root\n"
         "The first run also creates the CA: ca.crt and ca.key. Member and client certificates\n"
-        "are valid for one year; run the command again to renew them. A certificate that is\n"
+        "last five years; run the command again to renew them. A certificate that is\n"
         "replaced is kept as NAME.crt.SERIAL, so that it can still be revoked.",
     .is_action = true,
     .ignores_context = true,

@@ -1,185 +1,424 @@
 #include "tools/ctl/setup/deployment.h"
 
 #include <arpa/inet.h>
-#include <ctype.h>
-#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
+#include <sys/file.h>
 #include <unistd.h>
 
-#include "server/daemon/options.h"
+#include "base/checksum.h"
+#include "tools/ctl/setup/backup_init.h"
 
-struct path deployment_file(const struct deployment *d, const char *name)
+#define NODE_FILE(name) CONTEXT_NODE_DIR "/" name
+
+/* The ledger comes first, so that a machine has it before anything that it records. */
+static const char generated_files[] =
+    LEDGER_FILE "," DESCRIPTION_FILE "," DEPLOYMENT_CA_FILE "," DEPLOYMENT_CRL_FILE
+                "," DEPLOYMENT_KEY_FILE "," DEPLOYMENT_CERT_FILE "," CONTEXT_NODE_FILE;
+
+void deployment_note(struct deployment *d, const char *line)
 {
-    return path_join(path_join(d->dir, DEPLOYMENT_OPERATOR).text, name);
+    d->notes = str_format("%s%s\n", d->notes, line);
 }
 
-struct part *deployment_find(struct deployment *d, struct slice name)
+void deployment_advise(struct deployment *d, const char *paragraph)
 {
-    for (size_t i = 0; i < d->part_count; i++)
-        if (slice_is_text(name, d->parts[i].name))
-            return &d->parts[i];
-    return NULL;
+    if (strstr(d->advice, paragraph) == NULL)
+        d->advice = str_format("%s\n%s\n", d->advice, paragraph);
 }
 
-size_t deployment_count(const struct deployment *d, enum part_role role)
+static const char *repository_of(const struct deployment *d)
 {
-    size_t count = 0;
-    for (size_t i = 0; i < d->part_count; i++)
-        count += d->parts[i].role == role;
-    return count;
+    return description_value(&d->description, NULL, "backup-repository");
 }
 
-/* Keeps the parts in order of name, so that every run writes the same lists. */
-static bool part_insert(struct deployment *d, const struct part *part)
+const char *deployment_machine_files(const struct deployment *d)
 {
-    if (d->part_count == DEPLOYMENT_PARTS_MAX)
-        return error_set(d->error, "a deployment has at most %d machines and clients",
-                         DEPLOYMENT_PARTS_MAX);
-    size_t at = d->part_count++;
-    for (; at > 0 && strcmp(d->parts[at - 1].name, part->name) > 0; at--)
-        d->parts[at] = d->parts[at - 1];
-    d->parts[at] = *part;
+    const char *names = generated_files;
+    if (repository_of(d)[0] != '\0')
+        names = str_join(names, ",", DEPLOYMENT_KEYS_FILE);
+    return d->shared_files[0] != '\0' ? str_join(names, ",", d->shared_files) : names;
+}
+
+/* On a machine, the files belong to root, and the service reads them through its group. */
+mode_t deployment_mode_of(const char *name)
+{
+    return str_list_has(generated_files, name) && !str_equal(name, DEPLOYMENT_KEY_FILE) ? 0644
+                                                                                        : 0640;
+}
+
+const struct ledger_event *deployment_added(const struct deployment *d, const char *name,
+                                            const char *host)
+{
+    const struct ledger_event *e = ledger_find(d->ledger.first, LEDGER_ADDED, name, host);
+    return ledger_is_active(e) ? e : NULL;
+}
+
+bool deployment_lists(const struct deployment *d, const char *name, const char *host)
+{
+    const struct machine *m = description_find(&d->description, name);
+    return m && str_equal(m->host, host);
+}
+
+/* ---- reading ---- */
+
+bool deployment_open(struct deployment *d, const char *dir, struct error *error)
+{
+    *d = (struct deployment){ .files = { .dir = dir },
+                              .shared_files = "",
+                              .renewals = "",
+                              .notes = "",
+                              .advice = "",
+                              .error = error };
+    if (dir[0] == '\0')
+        return error_set(error, "the name of the directory is empty");
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return errno == ENOENT || error_set(error, "cannot open %.300s: %s", dir, strerror(errno));
+    return flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK ||
+           error_set(error, "another holdfastctl is working in %.300s; wait for it", dir);
+}
+
+static const char *required_text(struct deployment *d, const char *name)
+{
+    const char *text = files_text(&d->files, name);
+    if (error_is_set(&d->files.problem))
+        *d->error = d->files.problem;
+    else if (text == NULL)
+        error_set(d->error,
+                  "%.300s is missing. Name the directory that `holdfastctl init` wrote or, if that "
+                  "is lost, recover it from a machine: holdfastctl pull %.300s HOST",
+                  files_path(&d->files, name), d->files.dir);
+    return error_is_set(&d->files.problem) ? NULL : text;
+}
+
+static bool shared_files_read(struct deployment *d)
+{
+    d->shared_files = files_list(&d->files, "files");
+    for (const char *rest = d->shared_files, *name; (name = str_next(&rest, ',')) != NULL;)
+        if (!str_is_word(name) || str_list_has(generated_files, name) ||
+            str_list_has(DEPLOYMENT_KEYS_FILE "," DEPLOYMENT_OVERRIDE_FILE "," CONTEXT_FILE,
+                         name) ||
+            !files_text(&d->files, str_format("files/%s", name)))
+            return error_set(d->error,
+                             "%.300s cannot be copied to the machines: it must be a readable file "
+                             "whose name has only letters, digits and -_. and is not reserved",
+                             files_path(&d->files, str_format("files/%s", name)));
     return true;
-}
-
-static bool text_copy(char *to, size_t to_bytes, const char *text)
-{
-    struct buffer buffer = buffer_text(to, to_bytes);
-    return buffer_add_text(&buffer, text ? text : "");
-}
-
-/* ---- existing directories ---- */
-
-static bool node_parse(struct deployment *d, const struct options *o, struct part *p)
-{
-    const char *url = o->initial_advertise_peer_urls;
-    p->role = strcmp(o->initial_cluster_state, "primary") == 0 || o->standby_of[0] == '\0'
-                  ? PART_MEMBER
-                  : PART_STANDBY;
-    return strcmp(o->name, p->name) == 0 && strchr(url, ',') == NULL &&
-           (sscanf(url, "https://[%255[^]]", p->host) == 1 ||
-            sscanf(url, "https://%255[^:]", p->host) == 1) &&
-           text_copy(p->peer_url, sizeof p->peer_url, url) &&
-           text_copy(p->client_url, sizeof p->client_url, o->advertise_client_urls.texts[0]) &&
-           text_copy(p->zone, sizeof p->zone, o->zone) &&
-           text_copy(d->token, sizeof d->token, o->initial_cluster_token) &&
-           text_copy(d->backup.url, sizeof d->backup.url, o->backup_repositories.texts[0]) &&
-           text_copy(d->witness.url, sizeof d->witness.url, o->witness);
-}
-
-static bool part_read(struct deployment *d, const char *name)
-{
-    struct part part = { .role = PART_CLIENT };
-    struct options options;
-    const struct files files = { .dir = path_join(d->dir, name) };
-    const struct path path = path_join(files.dir.text, CONTEXT_NODE_FILE);
-    if (name[0] == '.' || strcmp(name, DEPLOYMENT_OPERATOR) == 0 ||
-        !text_copy(part.name, sizeof part.name, name))
-        return true;
-    if (!files_has(&files, CONTEXT_NODE_FILE))
-        return !files_has(&files, CONTEXT_FILE) || part_insert(d, &part);
-    bool ok = options_load(&options, path.text, d->error) &&
-              (node_parse(d, &options, &part) ||
-               error_set(d->error,
-                         "%.300s must have the name of its directory, and one https URL for peers; "
-                         "if it is a copy, move it elsewhere",
-                         path.text));
-    options_done(&options);
-    return ok && part_insert(d, &part);
-}
-
-/* If all machines are being replaced, only the context still names the repository. */
-static bool backup_recall(struct deployment *d)
-{
-    static struct context context; /* large */
-    struct ctl_error why;
-    if (d->token[0] != '\0' || access(deployment_file(d, CONTEXT_FILE).text, F_OK) != 0)
-        return true;
-    return context_read(path_join(d->dir, DEPLOYMENT_OPERATOR).text, &context, &why)
-               ? text_copy(d->backup.url, sizeof d->backup.url, context.values[CONTEXT_REPOSITORY])
-               : error_set(d->error, "%s", why.cause.message);
 }
 
 bool deployment_read(struct deployment *d)
 {
-    DIR *dir = opendir(d->dir);
-    if (dir == NULL)
-        return errno == ENOENT ||
-               error_set(d->error, "cannot read %.300s: %s", d->dir, strerror(errno));
-    bool ok = true;
-    for (const struct dirent *entry; ok && (entry = readdir(dir)) != NULL;)
-        ok = part_read(d, entry->d_name);
-    closedir(dir);
-    const struct path ca = deployment_file(d, "ca.crt");
-    if (ok && d->part_count > 0 && access(ca.text, F_OK) != 0)
+    struct description *now = &d->description;
+    const char *path = files_path(&d->files, DESCRIPTION_FILE);
+    const char *text = required_text(d, DESCRIPTION_FILE);
+    const char *ledger = text ? required_text(d, "operator/" LEDGER_FILE) : NULL;
+    if (!ledger || !required_text(d, "operator/" DEPLOYMENT_CA_FILE) ||
+        !description_parse(now, path, text, d->error))
+        return false;
+    if (!ledger_parse(&d->ledger, ledger, d->error))
+        return error_wrap(d->error, "%.300s", files_path(&d->files, "operator/" LEDGER_FILE));
+    const struct ledger_event *last = ledger_find(d->ledger.first, LEDGER_APPLIED, NULL);
+    if (last && strtoull(last->fields[0], NULL, 10) != now->generation &&
+        !str_equal(last->fields[1], now->digest))
         return error_set(d->error,
-                         "%.300s is missing: put the operator's directory back, because the "
-                         "cluster would not trust a new CA",
-                         ca.text);
-    return ok && backup_recall(d);
+                         "%.300s is based on generation %" PRIu64 ", but %s has applied generation "
+                         "%s. Catch up with `holdfastctl pull %.300s %s`, and repeat your edit",
+                         path, now->generation, last->fields[3], last->fields[0], d->files.dir,
+                         now->machines[0].host);
+    if (!last || !str_equal(last->fields[1], now->digest))
+        deployment_note(d, "Record the changes to " DESCRIPTION_FILE);
+    return shared_files_read(d);
 }
 
-/* ---- additions ---- */
+/* ---- repositories ---- */
 
-/* Such a word is safe in a path, a URL, a list and a shell command. */
-static bool is_word(const char *text)
+/* Returns the name of the shared file that a repository's URL has as its credentials, or NULL. */
+static const char *credentials_name(const char *url)
 {
-    for (const char *c = text; *c != '\0'; c++)
-        if (!isalnum((uint8_t)*c) && strchr("-_.", *c) == NULL)
-            return false;
-    return isalnum((uint8_t)text[0]);
+    const char *path = str_of(context_credentials_of(url));
+    return text_has_prefix(path, NODE_FILE("")) ? path + strlen(NODE_FILE("")) : NULL;
 }
 
-static bool spec_parse(struct part *p, const char *spec)
+/* Returns the URL with another directory for those credentials. */
+static const char *url_for(const char *url, const char *dir)
 {
-    char text[PART_URL_BYTES];
-    char *rest = text;
-    struct in6_addr address;
-    if (!text_copy(text, sizeof text, spec) ||
-        !text_copy(p->name, sizeof p->name, strsep(&rest, "=")) || !is_word(p->name))
-        return false;
-    if (p->role == PART_CLIENT)
-        return rest == NULL;
-    if (!text_copy(p->host, sizeof p->host, strsep(&rest, ",")))
-        return false;
-    if (rest != NULL && (strncmp(rest, "zone=", 5) != 0 || !is_word(rest + 5) ||
-                         !text_copy(p->zone, sizeof p->zone, rest + 5)))
-        return false;
-    bool is_ipv6 = inet_pton(AF_INET6, p->host, &address) == 1;
-    const char *open = is_ipv6 ? "[" : "";
-    const char *close = is_ipv6 ? "]" : "";
-    snprintf(p->client_url, sizeof p->client_url, "https://%s%s%s:2379", open, p->host, close);
-    snprintf(p->peer_url, sizeof p->peer_url, "https://%s%s%s:2380", open, p->host, close);
-    return is_ipv6 || is_word(p->host);
+    const char *at = (const char *)context_credentials_of(url).data;
+    if (credentials_name(url) == NULL)
+        return url;
+    return str_format("%.*s%s%s", (int)(at - url), url, dir, at + strlen(NODE_FILE("")));
 }
 
-bool deployment_add(struct deployment *d, enum part_role role, const char *spec)
+/* A repository that is in use is not marked again: if it is not mounted, the marker would make the
+ * cluster archive to the empty mount point. */
+static bool repository_prepare(struct deployment *d, const char *key, bool needs_keys)
 {
-    struct part part = { .role = role, .is_new = true };
-    if (!spec_parse(&part, spec))
-        return error_set(d->error, "invalid value \"%.100s\": expected %s", spec,
-                         role == PART_CLIENT ? "a user name of letters, digits and -_."
-                                             : "NAME=HOST or NAME=HOST,zone=ZONE, without a scheme "
-                                               "or port; repeat the flag for each machine");
-    /* A certificate's name is also its user. */
-    if (strcmp(part.name, "root") == 0 || strcmp(part.name, DEPLOYMENT_OPERATOR) == 0 ||
-        strcmp(part.name, "all") == 0)
-        return error_set(d->error, "the name \"%s\" is reserved; choose another", part.name);
-    struct part *known = deployment_find(d, slice_of_text(part.name));
-    if (known != NULL && (known->role != role || strcmp(known->host, part.host) != 0))
-        return error_set(d->error,
-                         "the name %s is in use, with another host or role: choose another, or "
-                         "delete its directory if that machine is gone",
-                         part.name);
-    if (known != NULL)
-        return part.zone[0] == '\0' || text_copy(known->zone, sizeof known->zone, part.zone);
-    for (size_t i = 0; role != PART_CLIENT && i < d->part_count; i++)
-        if (strcmp(d->parts[i].peer_url, part.peer_url) == 0)
+    const char *url = description_value(&d->description, NULL, key);
+    const char *digest = str_format("%016" PRIx64, checksum(slice_of(url, strcspn(url, "?")), 0));
+    const char *credentials = credentials_name(url);
+    if (credentials && !str_list_has(d->shared_files, credentials))
+        return error_set(d->error, "%s names the credentials %.100s, but %.300s lacks that file",
+                         key, credentials, files_path(&d->files, "files"));
+    if (url[0] == '\0' || ledger_find(d->ledger.first, LEDGER_REPOSITORY, digest))
+        return !needs_keys || required_text(d, "operator/members.keys");
+    if (!backup_repository_prepare(
+            str_equal(key, "witness") ? NULL : d->report,
+            url_for(url, files_path(&d->files, "files/")),
+            needs_keys ? "choose another prefix or directory for a new cluster or, to recover the "
+                         "directory of the existing one, see `holdfastctl help pull`"
+                       : NULL,
+            d->error))
+        return error_wrap(d->error, "%s", key);
+    ledger_add(&d->ledger, LEDGER_REPOSITORY, digest);
+    return !needs_keys || archive_keys_create(d);
+}
+
+/* ---- configuration files ---- */
+
+enum list_kind { LIST_CLIENT_URLS, LIST_PEER_URLS, LIST_INITIAL_CLUSTER };
+
+static const char *list_of(const struct description *d, enum role role, enum list_kind kind)
+{
+    const char *list = "";
+    for (const struct machine *m = d->machines; m < d->machines + d->machine_count; m++) {
+        const char *url = kind == LIST_CLIENT_URLS ? description_client_url(m->host)
+                                                   : description_peer_url(m->host);
+        if (m->role == role)
+            list = str_join(list, ",",
+                            kind == LIST_INITIAL_CLUSTER ? str_format("%s=%s", m->name, url) : url);
+    }
+    return list;
+}
+
+static const char *line_of(const char *key, const char *value)
+{
+    return value[0] != '\0' ? str_format("%s: %s\n", key, description_quote(value)) : "";
+}
+
+static const char *context_of(const struct deployment *d, const char *stem, const char *repository)
+{
+    return str_format(
+        "# Defaults for the flags of holdfastctl, generated from " DESCRIPTION_FILE ".\n"
+        "# Paths are relative to this file.\n"
+        "%s%scacert: " DEPLOYMENT_CA_FILE "\ncert: %s.crt\nkey: %s.key\n%s%s",
+        line_of("endpoints", list_of(&d->description, ROLE_MEMBER, LIST_CLIENT_URLS)),
+        line_of("standby-endpoints", list_of(&d->description, ROLE_STANDBY, LIST_CLIENT_URLS)),
+        stem, stem, line_of("repository", repository),
+        line_of("keys", repository[0] != '\0' ? "recovery.key" : ""));
+}
+
+static const char *settings_of(const struct description *d, const struct machine *m)
+{
+    const struct setting *lists[] = { d->settings, m->settings };
+    const char *text = "";
+    for (size_t i = 0; i < 2; i++)
+        for (const struct setting *s = lists[i]; s; s = s->next)
+            if (description_setting(d, m, s->key) == s && s->value[0] != '\0')
+                text = str_format("%s%s: %s\n", text, s->key, s->yaml);
+    return text;
+}
+
+static const char *configuration_of(const struct deployment *deployment, const struct machine *m)
+{
+    const struct description *d = &deployment->description;
+    bool is_spare = m->role == ROLE_SPARE;
+    enum role other = m->role == ROLE_MEMBER ? ROLE_STANDBY : ROLE_MEMBER;
+    /* On its own machine, a host name often resolves to a loopback address. */
+    struct in_addr address;
+    bool is_address = strchr(m->host, ':') != NULL || inet_pton(AF_INET, m->host, &address) == 1;
+    const char *const defaults[][2] = {
+        { "name", m->name },
+        { "override-file", NODE_FILE(DEPLOYMENT_OVERRIDE_FILE) },
+        { "data-dir", DEPLOYMENT_DATA_DIR },
+        { "listen-client-urls", description_client_url(is_address ? m->host : "0.0.0.0") },
+        { "advertise-client-urls", description_client_url(m->host) },
+        { "listen-peer-urls", description_peer_url(is_address ? m->host : "0.0.0.0") },
+        { "initial-advertise-peer-urls", description_peer_url(m->host) },
+        { "initial-cluster", is_spare ? "" : list_of(d, m->role, LIST_INITIAL_CLUSTER) },
+        { "initial-cluster-token", deployment->ledger.first->fields[0] },
+        { "initial-cluster-state", m->role == ROLE_MEMBER ? "primary" : "" },
+        { is_spare ? "spare" : "standby-of", list_of(d, other, LIST_PEER_URLS) },
+        { "if-empty", is_spare ? "" : "join" },
+        { "cert-file", NODE_FILE(DEPLOYMENT_CERT_FILE) },
+        { "key-file", NODE_FILE(DEPLOYMENT_KEY_FILE) },
+        { "trusted-ca-file", NODE_FILE(DEPLOYMENT_CA_FILE) },
+        { "client-crl-file", NODE_FILE(DEPLOYMENT_CRL_FILE) },
+        { "client-cert-auth", "true" },
+        { "peer-cert-file", NODE_FILE(DEPLOYMENT_CERT_FILE) },
+        { "peer-key-file", NODE_FILE(DEPLOYMENT_KEY_FILE) },
+        { "peer-trusted-ca-file", NODE_FILE(DEPLOYMENT_CA_FILE) },
+        { "peer-crl-file", NODE_FILE(DEPLOYMENT_CRL_FILE) },
+        { "peer-client-cert-auth", "true" },
+        { "require-auth", "true" },
+        { "backup-keys",
+          repository_of(deployment)[0] != '\0' ? NODE_FILE(DEPLOYMENT_KEYS_FILE) : "" },
+    };
+    const char *text =
+        "# Generated from " DESCRIPTION_FILE " by holdfastctl, which overwrites any edits.\n"
+        "# Settings for a recovery go in " DEPLOYMENT_OVERRIDE_FILE ".\n";
+    for (size_t i = 0; i < sizeof defaults / sizeof defaults[0]; i++)
+        if (!description_setting(d, m, defaults[i][0]))
+            text = str_format("%s%s", text, line_of(defaults[i][0], defaults[i][1]));
+    return str_format("%s\n%s", text, settings_of(d, m));
+}
+
+/* ---- directories ---- */
+
+/* Returns where a machine's file is copied from, or NULL if it is the machine's own. With standbys,
+ * the members need their key too, since a failover turns them into standbys. */
+static const char *source_of(const struct deployment *d, const char *name)
+{
+    if (str_equal(name, DEPLOYMENT_KEYS_FILE))
+        return description_count(&d->description, ROLE_STANDBY) > 0 ? "operator/standby.keys"
+                                                                    : "operator/members.keys";
+    if (str_list_has(LEDGER_FILE "," DEPLOYMENT_CA_FILE "," DEPLOYMENT_CRL_FILE, name))
+        return str_format("operator/%s", name);
+    if (str_equal(name, DESCRIPTION_FILE))
+        return name;
+    return str_list_has(generated_files, name) ? NULL : str_format("files/%s", name);
+}
+
+static bool machine_generate(struct deployment *d, const struct machine *m)
+{
+    for (const char *rest = deployment_machine_files(d), *name; (name = str_next(&rest, ','));) {
+        const char *from = source_of(d, name);
+        if (from && !files_text(&d->files, from))
             return error_set(d->error,
-                             "%s and %s have the same host, but each needs a machine of its own; "
-                             "to try a cluster on one, run `holdfast-demo --cluster` from the "
-                             "release tarball",
-                             d->parts[i].name, part.name);
-    return part_insert(d, &part);
+                             "%.300s is missing; put it back, or replace it with `holdfastctl "
+                             "apply --rotate backup-keys`",
+                             files_path(&d->files, from));
+        if (from)
+            files_put(&d->files, str_format("%s/%s", m->name, name), files_get(&d->files, from),
+                      deployment_mode_of(name));
+    }
+    files_put(&d->files, str_format("%s/" CONTEXT_NODE_FILE, m->name),
+              slice_of_text(configuration_of(d, m)), 0644);
+    return true;
+}
+
+static bool client_generate(struct deployment *d, const char *name)
+{
+    files_put(&d->files, str_format("%s/" DEPLOYMENT_CA_FILE, name),
+              files_get(&d->files, "operator/" DEPLOYMENT_CA_FILE), 0644);
+    files_put(&d->files, str_format("%s/" CONTEXT_FILE, name),
+              slice_of_text(context_of(d, "client", "")), 0644);
+    return authority_certify(d, str_format("%s/client", name), name, "");
+}
+
+/* The operator's credentials begin as a copy of the machines', and may be given more rights. */
+static bool operator_generate(struct deployment *d)
+{
+    const char *credentials = credentials_name(repository_of(d));
+    const char *own = credentials ? str_format("operator/%s", credentials) : NULL;
+    if (own && !files_text(&d->files, own))
+        files_put(&d->files, own, files_get(&d->files, str_format("files/%s", credentials)), 0600);
+    files_put(&d->files, "operator/" CONTEXT_FILE,
+              slice_of_text(context_of(d, "root", url_for(repository_of(d), ""))), 0644);
+    return authority_certify(d, "operator/root", "root", "");
+}
+
+static void directory_remove(struct deployment *d, const char *name)
+{
+    const char *names =
+        str_format("%s,client.crt,client.key," CONTEXT_FILE, deployment_machine_files(d));
+    if (!description_find(&d->description, name) && !str_list_has(d->description.clients, name))
+        for (const char *file; (file = str_next(&names, ',')) != NULL;)
+            files_put(&d->files, str_format("%s/%s", name, file), (struct slice){ 0 }, 0);
+}
+
+void deployment_retire(struct deployment *d, const char *name, const char *host)
+{
+    bool has_joined = ledger_find(deployment_added(d, name, host), LEDGER_JOINED, name, host);
+    authority_revoke(d, name, host);
+    ledger_add(&d->ledger, LEDGER_RETIRED, name, host);
+    directory_remove(d, name);
+    if (has_joined && (repository_of(d)[0] != '\0' || d->shared_files[0] != '\0'))
+        deployment_advise(
+            d, "A retired machine's certificates give no access to the cluster. Its other secrets\n"
+               "remain usable: the bucket's credentials, the backup's signing key, and anything\n"
+               "else in /etc/holdfast. Erase its disk or, if it is lost, replace those secrets as\n"
+               "docs/how-to/replace-a-member.md describes.");
+}
+
+static bool certificates_generate(struct deployment *d)
+{
+    const struct description *all = &d->description;
+    for (const struct ledger_event *e = d->ledger.first; e; e = e->next)
+        if (e->kind == LEDGER_ISSUED && e->fields[1][0] == '\0' &&
+            !str_equal(e->fields[0], "root") && !str_list_has(all->clients, e->fields[0]) &&
+            authority_revoke(d, e->fields[0], "") > 0)
+            directory_remove(d, e->fields[0]);
+    for (const struct machine *m = all->machines; m < all->machines + all->machine_count; m++) {
+        const char *hosts =
+            all->load_balancers[0] != '\0' ? str_join(m->host, ",", all->load_balancers) : m->host;
+        if (!deployment_added(d, m->name, m->host))
+            ledger_add(&d->ledger, LEDGER_ADDED, m->name, m->host, description_lists[m->role]);
+        if (!authority_certify(d, str_format("%s/node", m->name), m->name, hosts))
+            return false;
+    }
+    for (const char *rest = all->clients, *name; (name = str_next(&rest, ',')) != NULL;)
+        if (!client_generate(d, name))
+            return false;
+    return operator_generate(d) && authority_update_crl(d);
+}
+
+static bool machines_generate(struct deployment *d)
+{
+    files_put(&d->files, "operator/" LEDGER_FILE, slice_of_text(d->ledger.text), 0644);
+    for (size_t i = 0; i < d->description.machine_count; i++)
+        if (!machine_generate(d, &d->description.machines[i]))
+            return false;
+    return !error_is_set(&d->files.problem) || error_set(d->error, "%s", d->files.problem.message);
+}
+
+bool deployment_generate(struct deployment *d)
+{
+    bool needs_keys =
+        repository_of(d)[0] != '\0' && !files_text(&d->files, "operator/members.keys");
+    bool ok = repository_prepare(d, "backup-repository", needs_keys) &&
+              repository_prepare(d, "witness", false) && certificates_generate(d) &&
+              machines_generate(d);
+    d->renewals = "";
+    return ok;
+}
+
+/* ---- writing ---- */
+
+static const char *user_name(void)
+{
+    char host[64] = "";
+    const char *user = getenv("USER");
+    IGNORE(gethostname(host, sizeof host - 1) != 0, "the name is only informative");
+    return str_format("%s@%s", user && str_is_word(user) ? user : "unknown",
+                      str_is_word(host) ? host : "unknown");
+}
+
+/* The description gets its new number after the ledger has been written. If that is interrupted,
+ * its digest shows that it is not out of date. */
+static bool generation_record(struct deployment *d)
+{
+    const struct ledger_event *last = ledger_find(d->ledger.first, LEDGER_APPLIED, NULL);
+    uint64_t generation = last ? strtoull(last->fields[0], NULL, 10) : 0;
+    generation += !last || !str_equal(last->fields[1], d->description.digest);
+    /* An edit that was saved while the plan was on the screen must not be overwritten. */
+    struct files fresh = { .dir = d->files.dir };
+    const char *text = files_text(&d->files, DESCRIPTION_FILE);
+    if (last && !slice_is_text(files_get(&fresh, DESCRIPTION_FILE), text))
+        return error_set(d->error, DESCRIPTION_FILE " has changed meanwhile; repeat the command");
+    ledger_add(&d->ledger, LEDGER_APPLIED, str_format("%" PRIu64, generation),
+               d->description.digest, d->shared_files, user_name());
+    files_put(&d->files, "operator/" LEDGER_FILE, slice_of_text(d->ledger.text), 0644);
+    files_put(&d->files, DESCRIPTION_FILE, slice_of_text(description_renumber(text, generation)),
+              0644);
+    return true;
+}
+
+bool deployment_commit(struct deployment *d, bool is_applied)
+{
+    bool ok = deployment_generate(d) && (!is_applied || generation_record(d)) &&
+              machines_generate(d) && files_commit(&d->files, d->error);
+    d->notes = "";
+    return ok;
 }

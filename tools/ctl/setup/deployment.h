@@ -1,71 +1,102 @@
-/* deployment.h: the directory that `init` writes, with one subdirectory per machine, one per client
- * and one for the operator.
+/* deployment.h: the operator's directory, from which the files of all machines are generated.
  *
- * Those files are the only state. Each run reads them, adds what its flags ask for, and writes what
- * is missing or depends on the additions, so an interrupted run can be repeated.
+ *     cluster.yaml   the description, which the operator edits
+ *     files/         further files for every machine, such as credentials
+ *     operator/      the CA, the backup keys, the ledger, and root's certificate and context
+ *     NAME/          generated: a machine's /etc/holdfast, or a client's certificate and context
  *
- * Owner:    the caller.
+ * These functions change the files only in memory (files.h), and describe in `notes` what an
+ * operator should confirm. Generating is idempotent, so an interrupted run can be repeated.
+ *
+ * Owner:    the caller. Strings last as in str.h.
  * Thread:   main; blocking.
- * Bounds:   DEPLOYMENT_PARTS_MAX machines and clients.
  * Errors:   false, with a message in deployment.error. */
 #ifndef TOOLS_CTL_SETUP_DEPLOYMENT_H
 #define TOOLS_CTL_SETUP_DEPLOYMENT_H
 
+#include "backup/format/keys.h"
 #include "tools/ctl/context.h"
+#include "tools/ctl/setup/description.h"
 #include "tools/ctl/setup/files.h"
+#include "tools/ctl/setup/ledger.h"
 
-#define DEPLOYMENT_OPERATOR "operator"
-
-enum {
-    DEPLOYMENT_PARTS_MAX = 512,
-    PART_NAME_BYTES = 64,
-    PART_HOST_BYTES = 256,
-    PART_URL_BYTES = 512
-};
-
-/* The roles at the first start. A failover does not change them here. */
-enum part_role { PART_MEMBER, PART_STANDBY, PART_CLIENT };
-
-/* A machine or a client. */
-struct part {
-    enum part_role role;
-    char name[PART_NAME_BYTES];
-    char zone[PART_NAME_BYTES];
-    char host[PART_HOST_BYTES]; /* an IPv6 address has no brackets */
-    char client_url[PART_URL_BYTES];
-    char peer_url[PART_URL_BYTES];
-    bool is_new;
-    bool has_changed; /* set by deployment_write */
-};
-
-struct deployment_repository {
-    char url[CONTEXT_VALUE_BYTES]; /* "": none */
-    bool is_given;                 /* by this run; its credentials have yet to be copied */
-};
+#define DEPLOYMENT_DATA_DIR      "/var/lib/holdfast/data"
+#define DEPLOYMENT_OVERRIDE_FILE "override.yaml"
+/* On a machine. The first two are in operator/ too. */
+#define DEPLOYMENT_CA_FILE   "ca.crt"
+#define DEPLOYMENT_CRL_FILE  "revoked.crl"
+#define DEPLOYMENT_CERT_FILE "node.crt"
+#define DEPLOYMENT_KEY_FILE  "node.key"
+#define DEPLOYMENT_KEYS_FILE "backup.keys"
 
 struct deployment {
-    const char *dir;
-    struct part parts[DEPLOYMENT_PARTS_MAX];
-    size_t part_count;
-    char token[PART_HOST_BYTES]; /* "": the deployment is new */
-    struct deployment_repository backup;
-    struct deployment_repository witness;
-    struct slice renewals; /* the names whose certificates to reissue, or "all" */
+    struct files files;
+    struct description description;
+    struct ledger ledger;
+    const char *shared_files; /* the comma-separated names in files/ */
+    const char *renewals;     /* the names whose certificates to reissue, or "all" */
+    const char *notes;        /* lines */
+    const char *advice;       /* paragraphs: what the operator must do afterwards */
+    struct output *report;    /* for the test of a new repository; may be NULL */
     struct error *error;
 };
 
-/* Loads whatever `dir` has. It need not exist. */
+/* ---- deployment.c ---- */
+
+/* Locks the directory, if it exists, until the process exits. Reads nothing. */
+bool deployment_open(struct deployment *d, const char *dir, struct error *error) MUST_USE;
+
+/* Reads the description and the ledger. Refuses a description that is out of date. */
 bool deployment_read(struct deployment *d) MUST_USE;
 
-/* Adds NAME=HOST[,zone=ZONE], or NAME for a client, unless the deployment has it already. */
-bool deployment_add(struct deployment *d, enum part_role role, const char *spec) MUST_USE;
+/* Brings all generated files up to date. */
+bool deployment_generate(struct deployment *d) MUST_USE;
 
-struct part *deployment_find(struct deployment *d, struct slice name); /* NULL: none */
-size_t deployment_count(const struct deployment *d, enum part_role role);
+/* Generates and writes the files. With `is_applied`, the ledger also records the description. */
+bool deployment_commit(struct deployment *d, bool is_applied) MUST_USE;
 
-/* Returns the path of a file in the operator's directory. */
-struct path deployment_file(const struct deployment *d, const char *name);
+/* Returns the comma-separated names of the files that each machine gets, and their modes there. */
+const char *deployment_machine_files(const struct deployment *d);
+mode_t deployment_mode_of(const char *name);
 
-bool deployment_write(struct deployment *d, const struct ctl *ctl) MUST_USE;
+/* Returns the event that added the machine, or NULL if it is unknown or retired. */
+const struct ledger_event *deployment_added(const struct deployment *d, const char *name,
+                                            const char *host);
+bool deployment_lists(const struct deployment *d, const char *name, const char *host);
+
+/* Revokes the certificates of a machine that has left the cluster, and forgets it. */
+void deployment_retire(struct deployment *d, const char *name, const char *host);
+
+void deployment_note(struct deployment *d, const char *line);
+void deployment_advise(struct deployment *d, const char *paragraph); /* unless it has already */
+
+/* ---- authority.c ---- */
+
+bool authority_rotate(struct deployment *d) MUST_USE; /* or creates the first CA */
+bool authority_finish(struct deployment *d) MUST_USE; /* withdraws the trust in all older ones */
+
+/* Makes sure that STEM.crt and STEM.key are a valid pair, of a client if `hosts` is "". */
+bool authority_certify(struct deployment *d, const char *stem, const char *name, const char *hosts)
+    MUST_USE;
+
+/* Revokes all certificates with that name whose first host is `host`, and returns their number. */
+size_t authority_revoke(struct deployment *d, const char *name, const char *host);
+
+bool authority_update_crl(struct deployment *d) MUST_USE;
+
+/* Whether every certificate in `others` is in the bundle. */
+bool authority_includes(struct slice bundle, struct slice others);
+
+/* ---- archive_keys.c: the backup keys ---- */
+
+bool archive_keys_create(struct deployment *d) MUST_USE;
+
+/* Adds decryption keys to the recovery key and the standbys' file. No key is ever removed. */
+bool archive_keys_rotate(struct deployment *d) MUST_USE;
+bool archive_keys_finish(struct deployment *d) MUST_USE; /* encrypts to the new keys only */
+bool archive_keys_is_rotating(const struct deployment *d);
+
+/* Rebuilds the operator's copies from a machine's key file, and keeps all decryption keys. */
+bool archive_keys_import(struct deployment *d, const char *text) MUST_USE;
 
 #endif

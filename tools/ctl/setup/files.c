@@ -1,22 +1,18 @@
 #include "tools/ctl/setup/files.h"
 
-#include <ctype.h>
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/file_system.h"
+#include "tools/ctl/cli/run.h"
 
-struct path path_join(const char *dir, const char *name)
+const char *files_path(const struct files *f, const char *name)
 {
-    struct path path;
-    struct buffer text = buffer_text(path.text, sizeof path.text);
-    buffer_add_format(&text, "%s%s%s", dir,
-                      dir[0] != '\0' && dir[strlen(dir) - 1] == '/' ? "" : "/", name);
-    return path;
+    return str_format("%s%s%s", f->dir, f->dir[strlen(f->dir) - 1] == '/' ? "" : "/", name);
 }
 
 static bool failed(struct error *error, const char *action, const char *path)
@@ -24,108 +20,135 @@ static bool failed(struct error *error, const char *action, const char *path)
     return error_set(error, "cannot %s %.300s: %s", action, path, strerror(errno));
 }
 
-bool files_open(struct files *f, mode_t mode)
+/* ---- reading ---- */
+
+static struct slice contents_copy(struct slice contents)
 {
-    const char *dir = f->dir.text;
+    return contents.data ? slice_of(str_of(contents), contents.size) : contents;
+}
+
+static struct slice contents_read(const char *path, struct error *problem)
+{
+    uint8_t *bytes = NULL;
+    size_t size = 0;
+    FILE *in = fopen(path, "re");
+    if (in ? !ctl_read_all(in, &bytes, &size) : errno != ENOENT)
+        failed(problem, "read", path);
+    if (size > FILES_BYTES_MAX)
+        error_set(problem, "%.300s is larger than %d MiB", path, FILES_BYTES_MAX >> 20);
+    if (in)
+        fclose(in);
+    struct slice contents = contents_copy(slice_of(bytes, size));
+    free(bytes);
+    return contents;
+}
+
+/* Returns the link that points to the file. */
+static struct file **file_find(struct files *f, const char *name)
+{
+    struct file **link = &f->first;
+    while (*link && !str_equal((*link)->name, name))
+        link = &(*link)->next;
+    if (*link == NULL) {
+        *link = str_alloc(sizeof **link);
+        (*link)->name = str_format("%s", name);
+        (*link)->contents = contents_read(files_path(f, name), &f->problem);
+    }
+    return link;
+}
+
+struct slice files_get(struct files *f, const char *name)
+{
+    return (*file_find(f, name))->contents;
+}
+
+const char *files_list(struct files *f, const char *dir)
+{
+    const char *path = files_path(f, dir);
+    struct dirent **entries = NULL;
+    const char *list = "";
+    int count = scandir(path, &entries, NULL, alphasort);
+    if (count < 0 && errno != ENOENT)
+        failed(&f->problem, "read", path);
+    for (int i = 0; i < count; i++) {
+        if (entries[i]->d_name[0] != '.')
+            list = str_join(list, ",", entries[i]->d_name);
+        free(entries[i]);
+    }
+    free(entries);
+    return list;
+}
+
+/* ---- writing ---- */
+
+void files_put(struct files *f, const char *name, struct slice contents, mode_t mode)
+{
+    struct file **link = file_find(f, name);
+    struct file *file = *link;
+    if (slice_equal(file->contents, contents) && !file->contents.data == !contents.data)
+        return;
+    for (*link = file->next; *link;)
+        link = &(*link)->next;
+    *file = (struct file){ file->name, contents_copy(contents), mode, .is_changed = true };
+    *link = file;
+}
+
+bool files_are_changed(const struct files *f)
+{
+    const struct file *file = f->first;
+    while (file && !file->is_changed)
+        file = file->next;
+    return file != NULL;
+}
+
+static bool dir_ensure(const char *dir, mode_t mode, struct error *error)
+{
     bool ok = mkdir(dir, mode) == 0 ? chmod(dir, mode) == 0 && file_system_sync_parent(dir)
                                     : errno == EEXIST;
-    return ok || failed(f->error, "create", dir);
+    return ok || failed(error, "create", dir);
 }
 
-bool files_has(const struct files *f, const char *name)
+static bool file_write(const struct file *file, const char *dir, const char *path,
+                       struct error *error)
 {
-    return access(path_join(f->dir.text, name).text, F_OK) == 0;
-}
-
-static bool text_read(const char *path, char ret_text[FILES_TEXT_BYTES])
-{
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return false;
-    ret_text[fread(ret_text, 1, FILES_TEXT_BYTES - 1, file)] = '\0';
-    int err = feof(file) ? 0 : ferror(file) ? errno : EFBIG;
-    fclose(file);
-    errno = err;
-    return err == 0;
-}
-
-bool files_write(struct files *f, const char *name, const char *text, mode_t mode)
-{
-    char old[FILES_TEXT_BYTES];
-    const struct path path = path_join(f->dir.text, name);
-    struct path temporary = path_join(f->dir.text, ".new-XXXXXX");
-    if (text_read(path.text, old) && strcmp(old, text) == 0)
-        return true;
-    f->has_changed = true;
-    int fd = mkostemp(temporary.text, O_CLOEXEC);
+    char *temporary = str_format("%s/.new-XXXXXX", dir);
+    int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd < 0)
-        return failed(f->error, "write", path.text);
-    bool ok = dprintf(fd, "%s", text) >= 0 && fchmod(fd, mode) == 0 && fsync(fd) == 0 &&
-              rename(temporary.text, path.text) == 0 && file_system_sync_parent(path.text);
+        return failed(error, "write", path);
+    errno = ENOSPC; /* the cause of a short write */
+    bool ok = write(fd, file->contents.data, file->contents.size) == (ssize_t)file->contents.size &&
+              fchmod(fd, file->mode) == 0 && fsync(fd) == 0 && rename(temporary, path) == 0 &&
+              file_system_sync_parent(path);
     if (!ok) {
-        failed(f->error, "write", path.text);
-        unlink(temporary.text);
+        failed(error, "write", path);
+        unlink(temporary);
     }
     close(fd);
     return ok;
 }
 
-bool files_copy(struct files *f, const char *name, const char *from, mode_t mode)
+static bool file_commit(const struct files *f, const struct file *file, struct error *error)
 {
-    char text[FILES_TEXT_BYTES];
-    return text_read(from, text) ? files_write(f, name, text, mode)
-                                 : failed(f->error, "read", from);
+    const char *path = files_path(f, file->name);
+    const char *dir = str_of(slice_of(path, (size_t)(strrchr(path, '/') - path)));
+    if (file->contents.data)
+        return dir_ensure(dir, 0755, error) && file_write(file, dir, path, error);
+    if (unlink(path) != 0 && errno != ENOENT)
+        return failed(error, "remove", path);
+    IGNORE(rmdir(dir) != 0, "it has other files");
+    return true;
 }
 
-/* ---- settings ---- */
-
-static void line_add(struct buffer *to, const struct setting *s)
+bool files_commit(struct files *f, struct error *error)
 {
-    const char *value = s->value;
-    bool is_plain = (isalnum((uint8_t)value[0]) || value[0] == '/') &&
-                    strpbrk(value, " \t\n") == NULL && value[strlen(value) - 1] != ':' &&
-                    strcasecmp(value, "null") != 0;
-    buffer_add_format(to, "%s: %s", s->key, is_plain ? "" : "'");
-    for (; *value != '\0'; value++)
-        buffer_add_format(to, "%c%s", *value, *value == '\'' && !is_plain ? "'" : "");
-    buffer_add_text(to, is_plain ? "\n" : "'\n");
-}
-
-static bool setting_apply(char text[FILES_TEXT_BYTES], const struct setting *s)
-{
-    char edited[FILES_TEXT_BYTES];
-    struct buffer to = buffer_text(edited, sizeof edited);
-    size_t key_bytes = strlen(s->key);
-    bool is_done = s->value[0] == '\0';
-    bool is_replaced = false;
-    for (char *rest = text; rest != NULL && *rest != '\0';) {
-        const char *line = strsep(&rest, "\n");
-        if (line[0] != ' ' && line[0] != '-') /* otherwise it continues a value */
-            is_replaced = strncmp(line, s->key, key_bytes) == 0 && line[key_bytes] == ':';
-        if (!is_replaced)
-            buffer_add_format(&to, "%s\n", line);
-        else if (!is_done)
-            line_add(&to, s);
-        is_done |= is_replaced;
+    if (error_is_set(&f->problem))
+        return error_set(error, "%s", f->problem.message);
+    if (!dir_ensure(f->dir, 0700, error))
+        return false;
+    for (struct file *file = f->first; file; file = file->next) {
+        if (file->is_changed && !file_commit(f, file, error))
+            return false;
+        file->is_changed = false;
     }
-    if (!is_done && s->comment != NULL)
-        buffer_add_format(&to, "%s# %s\n", to.size > 0 ? "\n" : "", s->comment);
-    if (!is_done)
-        line_add(&to, s);
-    memcpy(text, edited, to.size + 1);
-    return !to.has_overflowed;
-}
-
-bool files_configure(struct files *f, const char *name, const struct setting *settings,
-                     size_t count)
-{
-    char text[FILES_TEXT_BYTES] = "";
-    const struct path path = path_join(f->dir.text, name);
-    bool is_new = !text_read(path.text, text);
-    if (is_new && errno != ENOENT)
-        return failed(f->error, "read", path.text);
-    for (const struct setting *s = settings; s < settings + count; s++)
-        if ((is_new || !s->is_initial) && !setting_apply(text, s))
-            return error_set(f->error, "%.300s is too large", path.text);
-    return files_write(f, name, text, 0644);
+    return true;
 }

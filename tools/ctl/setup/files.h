@@ -1,52 +1,54 @@
-/* files.h: the small text files that `init` writes. Each is replaced atomically and durably, and
- * only if its contents change.
+/* files.h: the small files in a directory and its subdirectories. Changes stay in memory until they
+ * are committed, so that a plan that is refused or declined changes nothing.
  *
- * Owner:    the caller.
+ * Owner:    the caller (embedded); zero it, and set `dir`. Contents last as in str.h.
  * Thread:   main; blocking.
- * Bounds:   FILES_TEXT_BYTES per file. A path that is too long is reported when it is used.
- * Errors:   false, with a message that names the file. */
+ * Bounds:   FILES_BYTES_MAX per file.
+ * Errors:   a file that cannot be read counts as absent, but is named in `problem`, and nothing can
+ *           be committed afterwards. */
 #ifndef TOOLS_CTL_SETUP_FILES_H
 #define TOOLS_CTL_SETUP_FILES_H
 
-#include <limits.h>
 #include <sys/types.h>
 
-#include "base/buffer.h"
 #include "base/error.h"
+#include "tools/ctl/setup/str.h"
 
-enum { FILES_TEXT_BYTES = 64 << 10 };
+enum { FILES_BYTES_MAX = 4 << 20 }; /* a ledger grows by about 100 bytes per event */
 
-struct path {
-    char text[PATH_MAX + 1];
+struct file {
+    const char *name;
+    struct slice contents; /* followed by a NUL; `data` is NULL: absent */
+    mode_t mode;
+    bool is_changed;
+    struct file *next;
 };
-
-struct path path_join(const char *dir, const char *name);
 
 struct files {
-    struct path dir;
-    mode_t secret_mode;
-    bool has_changed;
-    struct error *error;
+    const char *dir;
+    struct file *first; /* in order of their last change */
+    struct error problem;
 };
 
-/* Creates the directory unless it exists. The modes ignore the umask, because they are meant for
- * another machine. */
-bool files_open(struct files *f, mode_t mode) MUST_USE;
+const char *files_path(const struct files *f, const char *name);
 
-bool files_has(const struct files *f, const char *name);
-bool files_write(struct files *f, const char *name, const char *text, mode_t mode) MUST_USE;
-bool files_copy(struct files *f, const char *name, const char *from, mode_t mode) MUST_USE;
+struct slice files_get(struct files *f, const char *name);
 
-/* A top-level key of a YAML file. */
-struct setting {
-    const char *key;
-    const char *value;   /* "": remove the key */
-    const char *comment; /* precedes a key that is added; may be NULL */
-    bool is_initial;     /* only for a new file, so that the operator may change it */
-};
+static inline const char *files_text(struct files *f, const char *name) /* NULL: absent */
+{
+    return (const char *)files_get(f, name).data;
+}
 
-/* Creates the file, or changes these keys and leaves its other lines alone. */
-bool files_configure(struct files *f, const char *name, const struct setting *settings,
-                     size_t count) MUST_USE;
+/* Returns the comma-separated names in a subdirectory in order, except for hidden ones. */
+const char *files_list(struct files *f, const char *dir);
+
+/* Copies the contents, or removes the file if their `data` is NULL. */
+void files_put(struct files *f, const char *name, struct slice contents, mode_t mode);
+
+bool files_are_changed(const struct files *f);
+
+/* Replaces each file atomically and durably, in the order of the changes. Modes ignore the umask,
+ * because they are meant for another machine; the top directory is private. */
+bool files_commit(struct files *f, struct error *error) MUST_USE;
 
 #endif

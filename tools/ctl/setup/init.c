@@ -1,227 +1,205 @@
-/* init: writes everything that a deployment needs, or adds to one. */
-#include <stdlib.h>
-#include <unistd.h>
+/* init: writes the description of a new cluster, and everything that is generated from it. */
+#include <sys/random.h>
 
+#include "base/buffer.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/setup/backup_init.h"
 #include "tools/ctl/setup/deployment.h"
 
-static const struct flag out_flag = FLAG("out", FLAG_TEXT, "", "directory to create, or to add to");
+static const struct flag out_flag = FLAG("out", FLAG_TEXT, "", "directory to create");
 static const struct flag member_flag =
-    FLAG("member", FLAG_LIST, "", "add a member: NAME=HOST,zone=ZONE; may be repeated");
+    FLAG("member", FLAG_LIST, "", "a member: NAME=HOST,zone=ZONE; may be repeated");
 static const struct flag standby_flag =
-    FLAG("standby", FLAG_LIST, "", "add a standby in a second region, like --member");
+    FLAG("standby", FLAG_LIST, "", "a standby in a second region, like --member");
 static const struct flag client_flag =
-    FLAG("client", FLAG_LIST, "", "add a certificate and a context for this user; may be repeated");
+    FLAG("client", FLAG_LIST, "", "a user that needs a certificate; may be repeated");
 static const struct flag backup_flag =
     FLAG("backup", FLAG_TEXT, "", "repository URL for the continuous backup, or none");
 static const struct flag witness_flag =
     FLAG("witness", FLAG_TEXT, "", "repository URL for the tie-breaker between two sites");
-static const struct flag renew_flag = FLAG(
-    "renew", FLAG_TEXT, "", "reissue the certificates with these comma-separated names, or all");
 
-static const struct flag *const role_flags[] = {
-    [PART_MEMBER] = &member_flag, [PART_STANDBY] = &standby_flag, [PART_CLIENT] = &client_flag
-};
+/* ---- the description ---- */
 
-enum { REGION_NODES_MAX = 9 }; /* more voters only make writes slower */
-
-/* ---- the flags ---- */
-
-static bool parts_add(struct deployment *d, const struct ctl_args *args)
+/* Returns a line for each use of the flag, or NULL. */
+static const char *machines_of(const struct ctl_args *args, const struct flag *flag,
+                               struct error *error)
 {
-    for (enum part_role role = PART_MEMBER; role <= PART_CLIENT; role++) {
-        for (size_t i = 0; i < args->list_count; i++)
-            if (args->lists[i].flag == role_flags[role] &&
-                !deployment_add(d, role, args->lists[i].text))
-                return error_wrap(d->error, "--%s", role_flags[role]->name);
-        if (role != PART_CLIENT && deployment_count(d, role) > REGION_NODES_MAX)
-            return error_set(d->error, "a region has at most %d machines; use three or five",
-                             REGION_NODES_MAX);
+    const char *lines = "";
+    for (size_t i = 0; i < args->list_count; i++) {
+        const char *zone = args->lists[i].text;
+        if (args->lists[i].flag != flag)
+            continue;
+        const char *name = str_next(&zone, '=');
+        const char *host = str_next(&zone, ',');
+        if (!host || !str_is_word(name) || strpbrk(host, "[]{}?") ||
+            (zone[0] != '\0' && !(text_has_prefix(zone, "zone=") && str_is_word(zone + 5)))) {
+            error_set(error,
+                      "--%s: invalid value \"%.100s\": expected NAME=HOST or NAME=HOST,zone=ZONE; "
+                      "repeat the flag for each machine",
+                      flag->name, args->lists[i].text);
+            return NULL;
+        }
+        lines = str_format(
+            strchr(host, ':') ? "%s  %s: {host: '%s'%s%s}\n" : "%s  %s: {host: %s%s%s}\n", lines,
+            name, host, zone[0] != '\0' ? ", zone: " : "", zone[0] != '\0' ? zone + 5 : "");
     }
-    return deployment_count(d, PART_MEMBER) > 0 ||
-           error_set(d->error,
-                     "%.300s has no members: pass --member NAME=HOST,zone=ZONE for each, or name "
-                     "the directory of an earlier run as --out",
-                     d->dir);
-}
-
-static bool flags_check(struct deployment *d, const struct ctl_args *args)
-{
-    const char *backup = ctl_flag_text(args, &backup_flag);
-    bool is_declined = strcmp(backup, "none") == 0;
-    if (backup[0] == '\0' && d->token[0] == '\0' && d->backup.url[0] == '\0')
-        return error_set(d->error, "--backup is required: s3://bucket/prefix, file:///srv/backup "
-                                   "for a directory that all machines share, or none");
-    if (is_declined && d->backup.url[0] != '\0')
-        return error_set(d->error, "the deployment has a backup; to stop it, remove the backup "
-                                   "settings from each " CONTEXT_NODE_FILE);
-    if (deployment_count(d, PART_STANDBY) > 0 && d->backup.url[0] == '\0' &&
-        (is_declined || backup[0] == '\0'))
-        return error_set(d->error, "standbys start from the backup, so they need --backup URL");
-    for (struct slice rest = d->renewals, name; flag_list_next(&rest, &name);)
-        if (!slice_is_text(name, "all") && !slice_is_text(name, "root") &&
-            !deployment_find(d, name))
-            return error_set(d->error,
-                             "--renew: no machine or client is named \"%.*s\"; the operator's "
-                             "certificate is named root",
-                             (int)name.size, (const char *)name.data);
-    return true;
+    return lines;
 }
 
 /* What works on this machine may not work within the service. */
 static void access_warn(const struct ctl *ctl, const char *url)
 {
     static const char writable[] = "file:///srv/backup/"; /* deploy/systemd/holdfast.service */
-    if (strncmp(url, "s3://", 5) == 0 && context_credentials_of(url).data == NULL)
+    if (text_has_prefix(url, "s3://") && context_credentials_of(url).data == NULL)
         fputs("Warning: the machines will need an IAM role for the bucket. To give them a file "
-              "like ~/.aws/credentials instead, run this again with credentials=FILE in the URL's "
+              "like ~/.aws/credentials instead, start over with credentials=FILE in the URL's "
               "query.\n",
               ctl->errors);
-    if (strncmp(url, "file://", 7) == 0 &&
-        strncmp(path_join(url, "").text, writable, strlen(writable)) != 0)
+    if (text_has_prefix(url, "file://") && !text_has_prefix(str_format("%s/", url), writable))
         fputs("Warning: the service can write only to /srv/backup. For another directory, add "
               "ReadWritePaths= with `systemctl edit holdfast holdfast-backup@`.\n",
               ctl->errors);
 }
 
-/* A repository that is in use is not marked again: if it is not mounted, the marker would make the
- * cluster archive to the empty mount point. */
-static bool repository_take(struct ctl *ctl, struct deployment *d, const struct flag *flag,
-                            struct deployment_repository *r)
+/* Returns the setting's line, or NULL. Any credentials become one of the shared files. */
+static const char *repository_of(const struct ctl *ctl, struct deployment *d,
+                                 const struct flag *flag, const char *key)
 {
     const char *url = ctl_flag_text(&ctl->args, flag);
-    if (url[0] == '\0' || strcmp(url, "none") == 0)
-        return true;
-    r->is_given = true;
-    if (strcmp(url, r->url) == 0)
-        return true;
-    if (snprintf(r->url, sizeof r->url, "%s", url) >= (int)sizeof r->url)
-        return error_set(d->error, "--%s is too long", flag->name);
-    bool needs_keys = r == &d->backup && access(deployment_file(d, "members.keys").text, F_OK) != 0;
-    const char *remedy = "choose another prefix or directory for a new cluster, or name that "
-                         "cluster's directory as --out";
-    if (!backup_repository_prepare(r == &d->backup ? ctl->result : NULL, url,
-                                   needs_keys ? remedy : NULL, d->error))
-        return error_wrap(d->error, "--%s", flag->name);
+    struct slice given = context_credentials_of(url);
+    if (url[0] == '\0' || str_equal(url, "none"))
+        return "";
     access_warn(ctl, url);
+    if (given.data != NULL) {
+        const char *path = str_of(given);
+        const char *name = str_format("%s.credentials", flag->name);
+        struct files here = { .dir = path[0] == '/' ? "/" : "." };
+        if (files_text(&here, path) == NULL) {
+            error_set(d->error, "--%s: cannot read the credentials in %.300s", flag->name, path);
+            return NULL;
+        }
+        files_put(&d->files, str_format("files/%s", name), files_get(&here, path), 0600);
+        d->shared_files = str_join(d->shared_files, ",", name);
+        url = str_format("%.*s" CONTEXT_NODE_DIR "/%s%s", (int)((const char *)given.data - url),
+                         url, name, (const char *)given.data + given.size);
+    }
+    return str_format("  %s: %s\n", key, description_quote(url));
+}
+
+static const char *description_of(const struct ctl *ctl, struct deployment *d)
+{
+    const struct ctl_args *args = &ctl->args;
+    const char *members = machines_of(args, &member_flag, d->error);
+    const char *standbys = machines_of(args, &standby_flag, d->error);
+    const char *backup = repository_of(ctl, d, &backup_flag, "backup-repository");
+    const char *witness = repository_of(ctl, d, &witness_flag, "witness");
+    const char *clients = "";
+    for (size_t i = 0; i < args->list_count; i++)
+        if (args->lists[i].flag == &client_flag)
+            clients = str_format("%s  - %s\n", clients, description_quote(args->lists[i].text));
+    if (!members || !standbys || !backup || !witness)
+        return NULL;
+    return str_format(
+        "# To change the cluster, edit this file and run `holdfastctl apply` on its directory.\n"
+        "# That command also maintains the generation, by which it recognizes an outdated copy.\n"
+        "generation: 1\n"
+        "\n# A zone is a rack or datacenter that can fail as a whole.\n"
+        "members:\n%s"
+        "\n# The second region. After a failover, leave both lists as they are.\n"
+        "standbys:\n%s"
+        "\n# Users that get a certificate.\n"
+        "clients:\n%s"
+        "\n# Flags of holdfastd, for all machines. Each machine can also have its own, like zone.\n"
+        "settings:\n"
+        "  auto-compaction-retention: 24h\n"
+        "  quota-backend-bytes: 80%%\n%s%s",
+        members, standbys, clients, backup, witness);
+}
+
+/* ---- the command ---- */
+
+static bool flags_check(const struct ctl_args *args, struct deployment *d)
+{
+    const char *dir = d->files.dir;
+    if (files_list(&d->files, "")[0] != '\0')
+        return error_set(
+            d->error,
+            "%.200s is not empty. To change its cluster, edit " DESCRIPTION_FILE
+            " and run `holdfastctl apply %.200s`. If some of its files are lost, run "
+            "`holdfastctl pull %.200s HOST`. For a new cluster, name another directory",
+            dir, dir, dir);
+    if (!ctl_flag_is_given(args, &member_flag))
+        return error_set(d->error, "pass --member NAME=HOST,zone=ZONE for each member");
+    return ctl_flag_text(args, &backup_flag)[0] != '\0' ||
+           error_set(d->error, "--backup is required: s3://bucket/prefix, file:///srv/backup for a "
+                               "directory that all machines share, or none");
+}
+
+static bool ledger_begin(struct deployment *d)
+{
+    uint8_t bytes[16];
+    char token[2 * sizeof bytes + 1];
+    struct buffer text = buffer_text(token, sizeof token);
+    if (getrandom(bytes, sizeof bytes, 0) != sizeof bytes)
+        return error_set(d->error, "cannot generate random numbers");
+    buffer_add_hex(&text, slice_of(bytes, sizeof bytes));
+    ledger_add(&d->ledger, LEDGER_CREATED, token);
     return true;
 }
 
-/* ---- the next steps ---- */
-
-static void parts_print(struct output *o, const struct deployment *d)
+/* The test of the repository reads the credentials from their new place. */
+static bool files_create(struct deployment *d, const char *text)
 {
-    output_list(o, "directories");
-    for (const struct part *p = d->parts; p < d->parts + d->part_count; p++) {
-        const struct path dir = path_join(d->dir, p->name);
-        if (p->has_changed)
-            output_line(o, "%-9s %s\n", p->is_new ? "Created" : "Updated", dir.text);
-        output_object(o, NULL);
-        output_text(o, "path", dir.text);
-        output_text(o, "role", role_flags[p->role]->name);
-        output_text(o, "host", p->host);
-        output_bool(o, "has_changed", p->has_changed);
-        output_close(o);
-    }
-    output_close(o);
-}
-
-static void machines_print(const struct deployment *d)
-{
-    const char *heading =
-        "\nCopy each of these directories to its machine, and start any new ones:\n";
-    for (const struct part *p = d->parts; p < d->parts + d->part_count; p++) {
-        if (!p->has_changed || p->role == PART_CLIENT)
-            continue;
-        printf("%s    tar -cC %s --owner root --group holdfast . | ssh %s sudo tar "
-               "-xC " CONTEXT_NODE_DIR "\n",
-               heading, path_join(d->dir, p->name).text, p->host);
-        if (p->is_new)
-            printf("    ssh %s sudo systemctl enable --now --no-block holdfast\n", p->host);
-        heading = "";
-    }
-}
-
-static void steps_print(const struct deployment *d, bool is_new)
-{
-    const struct path context = path_join(d->dir, DEPLOYMENT_OPERATOR);
-    bool needs_restart = false;
-    machines_print(d);
-    for (const struct part *p = d->parts; p < d->parts + d->part_count; p++) {
-        needs_restart |=
-            p->role != PART_CLIENT && p->has_changed && !p->is_new && d->renewals.size == 0;
-        if (p->role == PART_CLIENT && p->is_new)
-            printf("\nThe client %s needs a user of that name, with a role: see `holdfastctl user "
-                   "--help`.\n",
-                   p->name);
-    }
-    if (needs_restart && deployment_count(d, PART_STANDBY) > 0)
-        puts("\nA new machine in the primary region also needs `holdfastctl member add`; see "
-             "docs/how-to/add-a-member.md.");
-    if (needs_restart)
-        printf("\nChanged settings take effect at a restart:\n    holdfastctl --context %s "
-               "rolling-restart --unit holdfast\n",
-               context.text);
-    if (d->witness.is_given)
-        printf("\nOnce the members run with the witness, enable it:\n    holdfastctl --context %s "
-               "witness add\n",
-               context.text);
-    if (is_new)
-        printf("\nThen check the cluster:\n    holdfastctl --context %s doctor\n", context.text);
-    if (d->backup.is_given)
-        printf(
-            "\n%s schedule\npruning on another machine: see docs/how-to/verify-backups.md.\n",
-            deployment_count(d, PART_STANDBY) > 0
-                ? "The nodes prune the backup every night if they may delete files. Otherwise,"
-                : "The members cannot decrypt the backup, and so cannot prune it. To save space,");
-    if (is_new || d->backup.is_given)
-        printf("\nKeep a copy of %s in a safe place outside the cluster. %s\n", d->dir,
-               d->backup.url[0] != '\0' ? "Without its keys, nobody can read the backup."
-                                        : "There is no backup.");
+    if (!files_commit(&d->files, d->error))
+        return false;
+    files_put(&d->files, DESCRIPTION_FILE, slice_of_text(text), 0644);
+    if (ledger_begin(d) && authority_rotate(d) && deployment_commit(d, true))
+        return true;
+    struct files written = { .dir = d->files.dir };
+    struct error ignored;
+    for (const char *rest = d->shared_files, *name; (name = str_next(&rest, ',')) != NULL;)
+        files_put(&written, str_format("files/%s", name), (struct slice){ 0 }, 0);
+    IGNORE(files_commit(&written, &ignored), "the first error matters more");
+    return false;
 }
 
 static enum ctl_exit init_run(struct ctl *ctl)
 {
-    static struct deployment d; /* large */
+    static struct deployment d;
     static struct error error;
-    d.dir = ctl_flag_text(&ctl->args, &out_flag);
-    d.renewals = ctl_flag_slice(&ctl->args, &renew_flag);
-    d.error = &error;
-    if (d.dir[0] == '\0')
+    const char *dir = ctl_flag_text(&ctl->args, &out_flag);
+    if (dir[0] == '\0')
         return ctl_report_format(
             ctl, CTL_EXIT_BAD_ARGS,
-            "--out is required: the deployment's directory; see `holdfastctl help init`");
-    if (!deployment_read(&d) || !parts_add(&d, &ctl->args) || !flags_check(&d, &ctl->args))
+            "--out is required: the directory to create; see `holdfastctl help init`");
+    const char *text = deployment_open(&d, dir, &error) && flags_check(&ctl->args, &d)
+                           ? description_of(ctl, &d)
+                           : NULL;
+    if (!text || !description_parse(&d.description, DESCRIPTION_FILE, text, &error))
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", error.message);
-    bool is_new = d.token[0] == '\0';
-    if (!repository_take(ctl, &d, &backup_flag, &d.backup) ||
-        !repository_take(ctl, &d, &witness_flag, &d.witness) || !deployment_write(&d, ctl))
+    d.report = ctl->result;
+    if (!files_create(&d, text))
         return ctl_report_format(ctl, CTL_EXIT_ERROR, "%s", error.message);
-    output_line(ctl->result, "Context   %s\n", path_join(d.dir, DEPLOYMENT_OPERATOR).text);
-    output_text(ctl->result, "context", path_join(d.dir, DEPLOYMENT_OPERATOR).text);
-    parts_print(ctl->result, &d);
-    steps_print(&d, is_new);
+    output_text(ctl->result, "description", files_path(&d.files, DESCRIPTION_FILE));
+    output_text(ctl->result, "context", files_path(&d.files, "operator"));
+    printf("Wrote %s. Review it, and then create the cluster:\n    holdfastctl apply %s\n%s",
+           files_path(&d.files, DESCRIPTION_FILE), dir, d.advice);
     return CTL_EXIT_SUCCESS;
 }
 
 const struct ctl_command ctl_init_command = {
     .name = "init",
-    .summary = "Writes the configuration, certificates and keys of a secure cluster with a backup",
+    .summary = "Describes a new cluster with mTLS, authentication and an encrypted backup",
     .details =
-        "Tests the repository, and writes a directory for each machine, to be copied to\n"
-        "/etc/holdfast. The directory `operator` has the CA, the recovery key and a context\n"
-        "for --context. mTLS, authentication and encrypted backups are enabled.\n\n"
-        "Run it again with the same --out to add machines or clients, or to renew the\n"
-        "certificates, which last a year. To drop a machine, delete its directory first.\n"
+        "Tests the repository, and writes cluster.yaml, from which `apply` creates and later\n"
+        "changes the cluster. The directory `operator` has the CA, the recovery key and a\n"
+        "context for --context.\n"
         "If an S3 URL has the option credentials=FILE, each machine gets a copy of that file.",
     .examples = "holdfastctl init --member n1=10.0.0.1,zone=a --member n2=10.0.0.2,zone=b --member "
-                "n3=10.0.0.3,zone=c --backup s3://bucket/prod --out prod\n"
-                "holdfastctl init --standby s1=10.1.0.1,zone=d --client app --out prod",
+                "n3=10.0.0.3,zone=c --backup s3://bucket/prod --out prod",
     .is_action = true,
     .ignores_context = true,
     .run = init_run,
     .flags = CTL_COMMAND_FLAGS(&out_flag, &member_flag, &standby_flag, &client_flag, &backup_flag,
-                               &witness_flag, &renew_flag),
+                               &witness_flag),
 };

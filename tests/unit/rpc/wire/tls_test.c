@@ -57,8 +57,8 @@ static struct tls_settings rig_init(struct rig *r)
     struct error error = { 0 };
     char dir[80];
     snprintf(dir, sizeof dir, "%s/made", r->dir);
-    const char *const hosts[] = { "127.0.0.1", "node.example" };
-    cr_assert(tls_auto_make(&r->self, dir, hosts, 2, 1, &error), "%s", error.message);
+    cr_assert(tls_auto_make(&r->self, dir, "127.0.0.1,node.example", 1, &error), "%s",
+              error.message);
     return (struct tls_settings){
         .name = "tests",
         .cert_file = r->self.cert_file,

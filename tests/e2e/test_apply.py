@@ -1,0 +1,93 @@
+"""`holdfastctl apply` and `pull` on simulated machines. tests/unit/tools/ctl/setup has the plans, test_init.py the
+files, and test_guides.py the usual procedures."""
+
+import pytest
+
+from harness.cluster import wait_until
+from harness.deployment import Deployment, is_supported
+from harness.lifetime import Lifetime
+
+APPLY = "holdfastctl apply --yes prod"
+HOSTS = [f"10.0.0.{i}" for i in (1, 2, 3)]
+
+
+@pytest.fixture
+def site():
+    if not is_supported():
+        pytest.skip("needs network namespaces")
+    with Deployment() as deployment:
+        yield deployment
+
+
+def create(site, count, settings="", backup="none"):
+    members = " ".join(f"--member n{i}=10.0.0.{i},zone=z{i}" for i in range(1, count + 1))
+    site.sh(f"""holdfastctl init {members} --client app --backup {backup} --out prod
+        mkdir .config prod/files; ln -s ~/prod/operator .config/holdfast; openssl rand -hex 32 >prod/files/key
+        printf '{settings}' >>prod/cluster.yaml; {APPLY}; holdfastctl put greeting hello""")
+
+
+def refusal(site, script):
+    code, output = site.call(script)
+    assert code != 0, output
+    return output
+
+
+def test_the_life_of_a_cluster(site):
+    Lifetime(site).run()
+
+
+def test_a_second_operator(site):
+    create(site, 1)
+    site.sh("cp -r prod other; cp -r prod/app leaked; mkfifo answer")
+    site.sh("""holdfastctl apply prod --revoke app <>answer >asked 2>&1 &
+        until grep -qs Proceed asked; do sleep 0.1; done""")
+    assert "locked by another run" in refusal(site, "holdfastctl apply --yes other")
+    site.sh("echo y >answer; until grep -q 'Give app' asked; do sleep 0.1; done")
+    site.sh("echo '  scrub-interval: 1h' >>other/cluster.yaml")
+    assert "holdfastctl pull other 10.0.0.1" in refusal(site, "holdfastctl apply --yes other")
+    site.sh("holdfastctl pull other 10.0.0.1; grep scrub other/before-pull/cluster.yaml; holdfastctl apply --yes other")
+    assert "revoked" in refusal(site, "holdfastctl --context leaked --dial-timeout 5s --command-timeout 5s get a")
+
+
+def test_data_is_not_put_at_risk(site):
+    create(site, 1, "  encryption-key: file:/etc/holdfast/key\\n")
+    site.sh("cp -r prod good")
+    for mistake, message in [
+        ("openssl rand -hex 32 >prod/files/key", "lacks a key that the data on n1 may still need"),
+        ("sed -i /encryption-key/d prod/cluster.yaml", "the data on n1 is encrypted"),
+        ("echo '  data-dir: /var/lib/holdfast/other' >>prod/cluster.yaml", "would start with an empty data-dir"),
+        ("rm -r prod; holdfastctl init --member n1=10.0.0.1 --backup none --out prod", "files of another cluster"),
+        ("ssh 10.0.0.1 'echo force-new-cluster: true >/etc/holdfast/override.yaml'", "setting for a recovery"),
+    ]:
+        assert message in refusal(site, f"{mistake}; {APPLY}")
+        site.sh("rm -r prod; cp -r good prod; ssh 10.0.0.1 rm -f /etc/holdfast/override.yaml")
+    site.sh(f"sed -i \"1i $(openssl rand -hex 32)\" prod/files/key; {APPLY}; sed -i 2d prod/files/key; {APPLY}")
+    site.sh("holdfastctl get greeting", "greeting\nhello")
+
+    site.on(HOSTS[:1], "systemctl stop holdfast; rm -r /var/lib/holdfast/data")
+    assert "restore it" in refusal(site, APPLY)
+    site.sh("ssh 10.0.0.1 ls /var/lib/holdfast", "")
+
+
+def test_the_only_member_is_replaced_without_a_second_bootstrap(site):
+    create(site, 1)
+    site.sh(f"sed -i 's/n1: {{host: 10.0.0.1/n2: {{host: 10.0.0.2/' prod/cluster.yaml; {APPLY}")
+    site.sh("holdfastctl get greeting", "greeting\nhello")
+
+
+def test_a_restore_on_new_machines(site):
+    create(site, 1, backup="file:///srv/backup/prod")
+    site.sh("holdfastctl blame greeting", "… put …")
+    site.cut_power(HOSTS[0])
+    assert "restore it" in refusal(site, f"sed -i s/10.0.0.1/10.0.0.2/ prod/cluster.yaml; {APPLY}")
+    site.sh("ssh 10.0.0.2 sudo holdfastctl restore --unit holdfast --keys - <prod/operator/recovery.key")
+    site.sh("holdfastctl get greeting", "greeting\nhello")
+    assert "revoke its certificates" in site.sh(APPLY)
+
+
+def test_the_work_of_a_spare_is_not_undone(site):
+    create(site, 3, "  replace-after: 5s\\nspares:\\n  p4: {host: 10.0.0.4, zone: z3}\\n")
+    site.cut_power(HOSTS[2])
+    wait_until(lambda: "n3" not in site.sh("holdfastctl member list"), "the spare does not take over")
+    assert "p4 is a member now" in refusal(site, APPLY)
+    site.sh(f"sed -i '/^  p4:/d; s/^  n3:.*/  p4: {{host: 10.0.0.4, zone: z3}}/' prod/cluster.yaml; {APPLY}")

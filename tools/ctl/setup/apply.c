@@ -1,0 +1,310 @@
+/* apply: brings a cluster and its machines into line with cluster.yaml.
+ *
+ *   1. Lock the machines, and refuse a directory that is out of date (ledger.h).
+ *   2. Generate the files in memory (deployment.h), and gather the facts (observe.c).
+ *   3. Make a plan (plan.h), and have the operator confirm it.
+ *   4. Write the directory, copy the ledger to the machines, and take the steps (steps.c).
+ *   5. Repeat from the facts until nothing is left to do, and run `doctor`.
+ *
+ * Nothing changes before step 4. An interruption after that leaves a state from which the next run
+ * plans as usual. */
+#include "tools/ctl/setup/apply.h"
+
+#include "tools/ctl/backup/source.h"
+#include "tools/ctl/cli/output.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/doctor/doctor.h"
+
+static const struct flag renew_flag = FLAG(
+    "renew", FLAG_TEXT, "", "reissue the certificates with these comma-separated names, or all");
+static const struct flag revoke_flag =
+    FLAG("revoke", FLAG_TEXT, "", "revoke all certificates with these names, and issue new ones");
+static const struct flag rotate_flag =
+    FLAG("rotate", FLAG_TEXT, "", "introduce a new ca, new backup-keys, or both, comma-separated");
+static const struct flag finish_flag =
+    FLAG("finish", FLAG_TEXT, "", "stop using the old ca or backup-keys, after --rotate");
+static const struct flag rejoin_flag =
+    FLAG("rejoin", FLAG_BOOL, "false", "add the listed members again that the cluster has dropped");
+static const struct flag files_only_flag =
+    FLAG("files-only", FLAG_BOOL, "false", "only generate the files, for configuration management");
+static const struct flag dry_run_flag =
+    FLAG("dry-run", FLAG_BOOL, "false", "print the plan, without changing anything");
+static const struct flag timeout_flag =
+    FLAG("timeout", FLAG_DURATION, "5m", "how long to wait for a node to start and catch up",
+         .max = CTL_TIMEOUT_MS_MAX);
+
+enum {
+    ROUNDS_MAX = 4, /* one to regain contact, one to change, one to check, and one to spare */
+    SETTLE_MS = 20000,
+};
+
+static const char *flag_of(const struct apply *a, const struct flag *flag)
+{
+    return ctl_flag_text(&a->ctl.args, flag);
+}
+
+/* ---- what the flags ask for ---- */
+
+static bool is_certified(const struct deployment *d, const char *name)
+{
+    return str_equal(name, "root") || description_find(&d->description, name) ||
+           str_list_has(d->description.clients, name);
+}
+
+/* Without ssh, it is the operator who confirms that a machine has left. */
+static bool name_revoke(struct apply *a, const char *name)
+{
+    struct deployment *d = &a->deployment;
+    bool has_retired = false;
+    for (const struct ledger_event *e = d->ledger.first; e; e = e->next) {
+        if (!ctl_flag_bool(&a->ctl.args, &files_only_flag) || !ledger_is_active(e) ||
+            !str_equal(e->fields[0], name) || deployment_lists(d, name, e->fields[1]))
+            continue;
+        deployment_retire(d, name, e->fields[1]);
+        has_retired = true;
+    }
+    if (has_retired)
+        return true;
+    const struct machine *m = description_find(&d->description, name);
+    authority_revoke(d, name, m ? m->host : "");
+    return is_certified(d, name) ||
+           error_set(
+               d->error,
+               "--revoke: " DESCRIPTION_FILE " does not list \"%.100s\"; the operator's "
+               "certificate is named root. A name that you delete from the file needs no flag",
+               name);
+}
+
+static bool flags_check(const struct apply *a)
+{
+    const struct deployment *d = &a->deployment;
+    const char *rotations = str_join(flag_of(a, &rotate_flag), ",", flag_of(a, &finish_flag));
+    for (const char *name; (name = str_next(&rotations, ',')) != NULL;) {
+        if (!str_list_has("ca,backup-keys", name))
+            return error_set(d->error,
+                             "--rotate and --finish take ca or backup-keys, not \"%.100s\"", name);
+        if (str_list_has(flag_of(a, &rotate_flag), name) &&
+            str_list_has(flag_of(a, &finish_flag), name))
+            return error_set(d->error, "run --rotate and --finish one after the other");
+    }
+    for (const char *rest = flag_of(a, &renew_flag), *name; (name = str_next(&rest, ',')) != NULL;)
+        if (!str_equal(name, "all") && !is_certified(d, name))
+            return error_set(d->error,
+                             "--renew: no machine or client is named \"%.100s\"; the operator's "
+                             "certificate is named root",
+                             name);
+    return true;
+}
+
+/* A rotation may be finished only once every machine has the file that began it. */
+static bool has_reached_machines(struct apply *a, const char *what, const char *name)
+{
+    struct deployment *d = &a->deployment;
+    for (size_t i = 0; i < a->facts.count && a->facts.machines[i].is_listed; i++) {
+        const char *machine = a->facts.machines[i].name;
+        struct slice ours = files_get(&d->files, str_format("%s/%s", machine, name));
+        struct slice theirs = remote_file(&a->remotes[i], name);
+        if (str_equal(name, DEPLOYMENT_CA_FILE)
+                ? theirs.size == 0 || !authority_includes(theirs, ours)
+                : theirs.size == 0 || !slice_equal(theirs, ours))
+            return error_set(
+                d->error,
+                "%s is not known to have the new %s. Run this command without --finish "
+                "first; if the machine is lost, delete it from " DESCRIPTION_FILE,
+                machine, what);
+    }
+    return true;
+}
+
+static bool requests_take(struct apply *a)
+{
+    struct deployment *d = &a->deployment;
+    const char *rotates = flag_of(a, &rotate_flag);
+    const char *finishes = flag_of(a, &finish_flag);
+    for (const char *rest = flag_of(a, &revoke_flag), *name; (name = str_next(&rest, ',')) != NULL;)
+        if (!name_revoke(a, name))
+            return false;
+    d->renewals = flag_of(a, &renew_flag);
+    return (!str_list_has(rotates, "ca") || authority_rotate(d)) &&
+           (!str_list_has(rotates, "backup-keys") || archive_keys_rotate(d)) &&
+           (!str_list_has(finishes, "ca") ||
+            (has_reached_machines(a, "CA", DEPLOYMENT_CA_FILE) && authority_finish(d))) &&
+           (!str_list_has(finishes, "backup-keys") || !archive_keys_is_rotating(d) ||
+            (has_reached_machines(a, "backup keys", DEPLOYMENT_KEYS_FILE) &&
+             archive_keys_finish(d))) &&
+           deployment_generate(d);
+}
+
+/* ---- the plan ---- */
+
+static void plan_print(struct apply *a)
+{
+    const struct deployment *d = &a->deployment;
+    struct output *o = a->ctl.result;
+    if (d->notes[0] != '\0')
+        printf("In %s:\n", d->files.dir);
+    for (const char *rest = d->notes, *line; (line = str_next(&rest, '\n')) != NULL;) {
+        printf("   - %s\n", line);
+        output_text(o, NULL, line);
+    }
+    if (a->plan.count > 0)
+        puts("On the machines:");
+    for (size_t i = 0; i < a->plan.count; i++) {
+        printf("%3zu. %s\n", i + 1, steps_describe(a, &a->plan.steps[i]));
+        output_text(o, NULL, steps_describe(a, &a->plan.steps[i]));
+    }
+    if (error_is_set(&a->plan.obstacle) && !a->facts.has_cluster)
+        puts("No leader responds yet, so a second plan may follow.");
+    else if (error_is_set(&a->plan.obstacle))
+        printf("That will not be all: %s.\n", a->plan.obstacle.message);
+}
+
+static bool plan_confirm(struct apply *a)
+{
+    struct ctl_error why;
+    return ctl_confirm(&a->ctl, "Proceed?", &why) ||
+           error_set(a->deployment.error, "%s", why.cause.message);
+}
+
+static bool plan_carry_out(struct apply *a)
+{
+    if (!plan_confirm(a) || !steps_record(a, true))
+        return false;
+    for (size_t i = 0; i < a->plan.count; i++) {
+        printf("%s[%zu/%zu] %s\n", i == 0 ? "\n" : "", i + 1, a->plan.count,
+               steps_describe(a, &a->plan.steps[i]));
+        fflush(stdout);
+        if (!steps_take(a, &a->plan.steps[i]))
+            return false;
+    }
+    return true;
+}
+
+static bool cluster_converge(struct apply *a)
+{
+    struct deployment *d = &a->deployment;
+    bool is_dry = ctl_flag_bool(&a->ctl.args, &dry_run_flag);
+    for (int round = 0; round < ROUNDS_MAX; round++) {
+        if (!observe(a))
+            return false;
+        plan_changes(&a->facts, &a->plan);
+        bool is_done = a->plan.is_refused || (a->plan.count == 0 && d->notes[0] == '\0');
+        if (is_done && !a->plan.is_refused && !is_dry && !steps_record(a, false))
+            return false;
+        if (is_done && error_is_set(&a->plan.obstacle))
+            return error_set(d->error, "%s", a->plan.obstacle.message);
+        if (is_done) {
+            puts(round == 0 ? "Nothing to change." : "Done.");
+            return true;
+        }
+        plan_print(a);
+        if (is_dry)
+            return true;
+        if (!plan_carry_out(a))
+            return false;
+    }
+    return error_set(d->error,
+                     "the machines keep changing; is something else managing their files?");
+}
+
+static bool files_only(struct apply *a)
+{
+    struct deployment *d = &a->deployment;
+    const char *updated = "";
+    for (const struct ledger_event *e = d->ledger.first; e; e = e->next)
+        if (ledger_is_active(e) && !deployment_lists(d, e->fields[0], e->fields[1]))
+            deployment_advise(
+                d, str_format("Once %s (%s) has left the cluster, revoke its certificates:\n"
+                              "    holdfastctl apply %s --files-only --revoke %s",
+                              e->fields[0], e->fields[1], d->files.dir, e->fields[0]));
+    if (!files_are_changed(&d->files)) {
+        puts("Nothing to change.");
+        return true;
+    }
+    for (size_t i = 0; i < d->description.machine_count; i++)
+        updated = str_join(updated, ", ", d->description.machines[i].name);
+    deployment_note(
+        d,
+        str_format("Update the directories %s, for " CONTEXT_NODE_DIR " on each machine", updated));
+    plan_print(a);
+    return ctl_flag_bool(&a->ctl.args, &dry_run_flag) ||
+           (plan_confirm(a) && deployment_commit(d, true));
+}
+
+/* ---- the command ---- */
+
+/* The files need not exist yet: each request reads them again. */
+static void context_use(struct apply *a)
+{
+    const struct deployment *d = &a->deployment;
+    struct ctl_args *args = &a->ctl.args;
+    ctl_flag_default(args, &ctl_cacert_flag, files_path(&d->files, "operator/" DEPLOYMENT_CA_FILE));
+    ctl_flag_default(args, &ctl_cert_flag, files_path(&d->files, "operator/root.crt"));
+    ctl_flag_default(args, &ctl_key_flag, files_path(&d->files, "operator/root.key"));
+    ctl_flag_default(args, &source_keys_flag, files_path(&d->files, "operator/recovery.key"));
+}
+
+/* An idle node that has just restarted cannot be checked in full, which is no failure. */
+static bool cluster_examine(struct apply *a)
+{
+    const char *standbys = "";
+    for (size_t i = 0; i < a->facts.count; i++)
+        if (a->facts.machines[i].role != a->plan.primary && a->facts.machines[i].role != ROLE_SPARE)
+            standbys = str_join(standbys, ",", str_of(a->client_urls[i]));
+    ctl_flag_default(&a->ctl.args, &ctl_standby_endpoints_flag, standbys);
+    a->ctl.format = CTL_SIMPLE;
+    putchar('\n');
+    return doctor_examine(&a->ctl, SETTLE_MS) != CTL_EXIT_ERROR ||
+           error_set(a->deployment.error,
+                     "the cluster matches its description, but fails a check above");
+}
+
+static enum ctl_exit apply_run(struct ctl *ctl)
+{
+    static struct apply a; /* large */
+    static struct error error;
+    struct deployment *d = &a.deployment;
+    bool is_local = ctl_flag_bool(&ctl->args, &files_only_flag);
+    bool is_dry = ctl_flag_bool(&ctl->args, &dry_run_flag);
+    if (ctl->args.argument_count != 1)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
+                                 "apply takes the directory that `holdfastctl init` wrote");
+    a.ctl = *ctl;
+    a.timeout_ms = ctl_flag_ms(&ctl->args, &timeout_flag);
+    a.facts.rejoins = ctl_flag_bool(&ctl->args, &rejoin_flag);
+    if (!deployment_open(d, ctl_argument(ctl, 0), &error) || !deployment_read(d) ||
+        !flags_check(&a))
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", error.message);
+    context_use(&a);
+    output_list(ctl->result, "changes");
+    bool ok = is_local ? requests_take(&a) && files_only(&a)
+                       : observe_connect(&a) && requests_take(&a) && cluster_converge(&a);
+    output_close(ctl->result);
+    for (size_t i = 0; i < PLAN_MACHINES_MAX; i++)
+        remote_close(&a.remotes[i]);
+    ok = ok && (is_local || is_dry || cluster_examine(&a));
+    if (!is_dry && !files_are_changed(&d->files))
+        fputs(d->advice, stdout);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report_format(ctl, CTL_EXIT_ERROR, "%s", error.message);
+}
+
+const struct ctl_command ctl_apply_command = {
+    .name = "apply",
+    .arguments = "<directory>",
+    .summary = "Creates or changes a cluster so that it matches its cluster.yaml",
+    .details =
+        "Prints a plan, asks, and carries it out with `ssh HOST sudo`. It copies files, starts\n"
+        "services, adds, replaces and removes members and standbys, restarts nodes one at a\n"
+        "time, and renews certificates that are past half their life. It ends with `doctor`.\n"
+        "It never deletes data, restores or fails over. If it stops or is interrupted,\n"
+        "repeat it.",
+    .examples = "holdfastctl apply prod\n"
+                "holdfastctl apply prod --revoke app\n"
+                "holdfastctl apply prod --rotate ca",
+    .is_action = true,
+    .ignores_context = true,
+    .run = apply_run,
+    .flags =
+        CTL_COMMAND_FLAGS(&ctl_yes_flag, &dry_run_flag, &renew_flag, &revoke_flag, &rotate_flag,
+                          &finish_flag, &rejoin_flag, &files_only_flag, &timeout_flag),
+};

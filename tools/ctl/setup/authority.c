@@ -1,0 +1,259 @@
+/* A deployment's CA, and the certificates and revocation list that it issues.
+ *
+ * ca.crt has the current CA first. During a rotation, the older ones follow, and the nodes keep
+ * presenting certificates from the oldest, so that clients can move over one at a time. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/checksum.h"
+#include "rpc/wire/tls_issue.h"
+#include "tools/ctl/setup/deployment.h"
+
+#define CA_CERT "operator/" DEPLOYMENT_CA_FILE
+#define CA_KEY  "operator/ca.key"
+#define CRL     "operator/" DEPLOYMENT_CRL_FILE
+
+enum { CA_DAYS = 3650, CAS_MAX = 8 };
+
+struct bundle {
+    struct tls_identity cas[CAS_MAX];
+    size_t count;
+};
+
+static struct bundle bundle_of(struct slice certs, struct slice keys)
+{
+    struct bundle b = { .count = 0 };
+    while (b.count < CAS_MAX && tls_identify((struct tls_pair){ certs, keys }, &b.cas[b.count])) {
+        size_t size = b.cas[b.count++].text.size;
+        certs = slice_of(certs.data + size, certs.size - size);
+    }
+    return b;
+}
+
+static struct bundle bundle_read(struct deployment *d)
+{
+    return bundle_of(files_get(&d->files, CA_CERT), files_get(&d->files, CA_KEY));
+}
+
+static const struct tls_identity *bundle_find(const struct bundle *b, const char *key_id)
+{
+    for (size_t i = 0; i < b->count; i++)
+        if (str_equal(b->cas[i].key_id, key_id))
+            return &b->cas[i];
+    return NULL;
+}
+
+bool authority_includes(struct slice bundle, struct slice others)
+{
+    const struct bundle a = bundle_of(bundle, (struct slice){ 0 });
+    const struct bundle b = bundle_of(others, (struct slice){ 0 });
+    for (size_t i = 0; i < b.count; i++)
+        if (!bundle_find(&a, b.cas[i].key_id))
+            return false;
+    return true;
+}
+
+static bool can_sign(const struct tls_identity *ca)
+{
+    return ca->key.size > 0 && ca->until_s > ledger_now_s();
+}
+
+static bool signer_is_missing(struct deployment *d)
+{
+    return error_set(
+        d->error,
+        "the current CA has expired, or %.300s lacks its key. Put that file back or, if "
+        "it is lost, create a new CA: holdfastctl apply %.300s --rotate ca",
+        files_path(&d->files, CA_KEY), d->files.dir);
+}
+
+static bool pair_issue(struct deployment *d, const struct tls_issue *request,
+                       struct tls_pair *ret_pair)
+{
+    struct buffer cert = buffer_growable(FILES_BYTES_MAX);
+    struct buffer key = buffer_growable(FILES_BYTES_MAX);
+    bool ok = tls_issue(request, &cert, &key, d->error);
+    *ret_pair = (struct tls_pair){ slice_of_text(str_of(buffer_slice(&cert))),
+                                   slice_of_text(str_of(buffer_slice(&key))) };
+    buffer_done(&cert);
+    buffer_done(&key);
+    return ok || error_wrap(d->error, "cannot issue a certificate for %s", request->common_name);
+}
+
+/* ---- rotation ---- */
+
+static void file_prepend(struct deployment *d, const char *name, struct slice text, mode_t mode)
+{
+    const char *all = str_format("%s%s", str_of(text), str_of(files_get(&d->files, name)));
+    files_put(&d->files, name, slice_of_text(all), mode);
+}
+
+bool authority_rotate(struct deployment *d)
+{
+    const struct bundle b = bundle_read(d);
+    struct tls_pair pair;
+    if (b.count > 0)
+        deployment_advise(
+            d, str_format(
+                   "Both CAs are trusted now. Give every client its new files, including ca.crt.\n"
+                   "Once all have them, withdraw the old CA:\n"
+                   "    holdfastctl apply %s --finish ca",
+                   d->files.dir));
+    if (b.count > 1 && can_sign(&b.cas[0]))
+        return true; /* this repeats an interrupted run */
+    if (b.count == CAS_MAX)
+        return error_set(d->error, "%d CAs are trusted already; finish the rotation first",
+                         CAS_MAX);
+    /* Some TLS libraries look an issuer up by name alone. */
+    const char *name = str_format("holdfast CA %s %08" PRIx32, ledger_time(ledger_now_s()),
+                                  (uint32_t)checksum(slice_of_text(d->ledger.text), 0));
+    if (!pair_issue(d, &(struct tls_issue){ TLS_FOR_CA, name, .days = CA_DAYS }, &pair))
+        return false;
+    file_prepend(d, CA_KEY, pair.key, 0600);
+    file_prepend(d, CA_CERT, pair.cert, 0644);
+    deployment_note(d, "Create a new CA");
+    return true;
+}
+
+bool authority_finish(struct deployment *d)
+{
+    const struct bundle b = bundle_read(d);
+    if (b.count <= 1)
+        return true;
+    if (!can_sign(&b.cas[0]))
+        return signer_is_missing(d);
+    files_put(&d->files, CA_CERT, b.cas[0].text, 0644);
+    files_put(&d->files, CA_KEY, b.cas[0].key, 0600);
+    deployment_note(d,
+                    "Withdraw the old CA. This locks out any client that still has its old files");
+    return true;
+}
+
+/* ---- certificates ---- */
+
+/* Returns why the pair must be replaced, or NULL. */
+static const char *why_replaced(struct deployment *d, const struct bundle *b, struct tls_pair pair,
+                                const char *name, const char *hosts)
+{
+    struct tls_identity cert;
+    int64_t now_s = ledger_now_s();
+    if (!tls_identify(pair, &cert) || cert.key.size == 0)
+        return "";
+    if (ledger_find(d->ledger.first, LEDGER_REVOKED, NULL, NULL, cert.serial))
+        return ", to replace the revoked one";
+    if (!ledger_find(d->ledger.first, LEDGER_ISSUED, name, hosts, cert.serial))
+        return hosts[0] != '\0' ? str_format(" at %s", hosts) : "";
+    const struct tls_identity *ca = bundle_find(b, cert.issuer_id);
+    if (!ca || ca->until_s <= now_s || (hosts[0] == '\0' && ca != &b->cas[0]))
+        return ", from the new CA";
+    if (str_list_has(d->renewals, name) || str_list_has(d->renewals, "all") ||
+        cert.until_s <= now_s)
+        return ", to renew it";
+    bool is_aging = now_s - cert.from_s > (cert.until_s - cert.from_s) / 2;
+    return is_aging && can_sign(ca) ? ", whose current one is past half its life" : NULL;
+}
+
+bool authority_certify(struct deployment *d, const char *stem, const char *name, const char *hosts)
+{
+    const struct bundle b = bundle_read(d);
+    const char *cert_file = str_format("%s.crt", stem);
+    const char *key_file = str_format("%s.key", stem);
+    struct tls_pair pair = { files_get(&d->files, cert_file), files_get(&d->files, key_file) };
+    const char *why = why_replaced(d, &b, pair, name, hosts);
+    bool is_node = hosts[0] != '\0';
+    if (why == NULL)
+        return true;
+    const struct tls_identity *ca = &b.cas[0];
+    if (is_node && b.count > 1 && can_sign(&b.cas[b.count - 1]))
+        ca = &b.cas[b.count - 1];
+    if (b.count == 0 || !can_sign(ca))
+        return signer_is_missing(d);
+    const struct tls_issue request = { is_node ? TLS_FOR_NODE : TLS_FOR_CLIENT,
+                                       name,
+                                       hosts,
+                                       d->description.certificate_days,
+                                       { ca->text, ca->key } };
+    struct tls_identity cert;
+    if (!pair_issue(d, &request, &pair) || !tls_identify(pair, &cert))
+        return false;
+    if (!is_node && !str_equal(name, "root"))
+        deployment_advise(
+            d,
+            ledger_find(d->ledger.first, LEDGER_ISSUED, name, "")
+                ? str_format("Give %s its new files from %s.", name, files_path(&d->files, name))
+                : str_format("The client %s needs the files in %s, and a user of that name with a\n"
+                             "role: see docs/how-to/add-an-application.md.",
+                             name, files_path(&d->files, name)));
+    ledger_add(&d->ledger, LEDGER_ISSUED, name, hosts, cert.serial, cert.issuer_id,
+               ledger_time(cert.until_s));
+    files_put(&d->files, key_file, pair.key, is_node ? 0640 : 0600);
+    files_put(&d->files, cert_file, pair.cert, 0644);
+    deployment_note(d, str_format("Issue a certificate for %s%s", name, why));
+    return true;
+}
+
+/* ---- revocation ---- */
+
+size_t authority_revoke(struct deployment *d, const char *name, const char *host)
+{
+    size_t count = 0;
+    for (const struct ledger_event *e = d->ledger.first; e; e = e->next) {
+        if (e->kind != LEDGER_ISSUED || !str_equal(e->fields[0], name) ||
+            !slice_is_text(slice_of(e->fields[1], strcspn(e->fields[1], ",")), host) ||
+            ledger_find_fields(e, LEDGER_REVOKED, e->fields))
+            continue;
+        ledger_add_fields(&d->ledger, LEDGER_REVOKED, e->fields);
+        count++;
+    }
+    if (count > 0)
+        deployment_note(
+            d, str_format("Revoke %zu certificate%s of %s", count, count > 1 ? "s" : "", name));
+    return count;
+}
+
+static const char *serials_of(const struct deployment *d, const struct tls_identity *ca,
+                              const char *list)
+{
+    for (const struct ledger_event *e = d->ledger.first; e; e = e->next)
+        if (e->kind == LEDGER_REVOKED && str_equal(e->fields[3], ca->key_id))
+            list = str_join(list, ",", e->fields[2]);
+    return list;
+}
+
+/* A line before each list identifies its contents, so that it is signed again only if they change.
+ * Returns NULL if the list must change, but cannot be signed. */
+static const char *crl_of(struct deployment *d, const struct tls_identity *ca, const char *serials)
+{
+    static const char end[] = "-----END X509 CRL-----\n";
+    const char *title = str_format("# CA %s, contents %016" PRIx64 "\n", ca->key_id,
+                                   checksum(slice_of_text(serials), 0));
+    const char *old = strstr(str_of(files_get(&d->files, CRL)), title);
+    if (old && strstr(old, end))
+        return str_of(slice_of(old, (size_t)(strstr(old, end) - old) + strlen(end)));
+    struct buffer crl = buffer_growable(FILES_BYTES_MAX);
+    bool ok = tls_issue_crl((struct tls_pair){ ca->text, ca->key }, serials, &crl, d->error);
+    const char *text = ok ? str_format("%s%s", title, (const char *)crl.data) : NULL;
+    buffer_done(&crl);
+    return text;
+}
+
+/* Nodes compare only serial numbers, so the current CA stands in for one whose key is lost. */
+bool authority_update_crl(struct deployment *d)
+{
+    const struct bundle b = bundle_read(d);
+    const char *older = "";
+    const char *serials = "";
+    for (size_t i = 1; i < b.count; i++) {
+        const char *crl = crl_of(d, &b.cas[i], serials_of(d, &b.cas[i], ""));
+        if (crl)
+            older = str_format("%s%s", older, crl);
+        else
+            serials = serials_of(d, &b.cas[i], serials);
+    }
+    const char *current =
+        b.count > 0 ? crl_of(d, &b.cas[0], serials_of(d, &b.cas[0], serials)) : NULL;
+    if (current == NULL)
+        return signer_is_missing(d);
+    files_put(&d->files, CRL, slice_of_text(str_format("%s%s", current, older)), 0644);
+    return true;
+}

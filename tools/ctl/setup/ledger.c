@@ -1,0 +1,127 @@
+#include "tools/ctl/setup/ledger.h"
+
+#include <ctype.h>
+
+#include "base/clock.h"
+
+static const struct {
+    const char *word;
+    size_t field_count;
+} kinds[LEDGER_KIND_COUNT] = {
+    [LEDGER_CREATED] = { "created", 1 },   [LEDGER_APPLIED] = { "applied", 4 },
+    [LEDGER_ADDED] = { "added", 3 },       [LEDGER_JOINED] = { "joined", 2 },
+    [LEDGER_RETIRED] = { "retired", 2 },   [LEDGER_ISSUED] = { "issued", 5 },
+    [LEDGER_REVOKED] = { "revoked", 4 },   [LEDGER_REPOSITORY] = { "repository", 1 },
+    [LEDGER_ROTATING] = { "rotating", 2 }, [LEDGER_ROTATED] = { "rotated", 0 },
+};
+
+int64_t ledger_now_s(void)
+{
+    return (int64_t)(clock_read_ns(CLOCK_REALTIME) / 1000000000);
+}
+
+const char *ledger_time(int64_t unix_s)
+{
+    char text[32];
+    struct tm fields;
+    size_t size = strftime(text, sizeof text, "%FT%TZ", gmtime_r(&(time_t){ unix_s }, &fields));
+    return str_of(slice_of(text, size));
+}
+
+/* `pull` takes a ledger from a machine, and its fields become paths and arguments of ssh. */
+static bool is_field(const char *text)
+{
+    for (const char *c = text; *c != '\0'; c++)
+        if (!isalnum((uint8_t)*c) && strchr("-_.,:@", *c) == NULL)
+            return false;
+    return isalnum((uint8_t)text[0]) || text[0] == ':' || str_equal(text, "-");
+}
+
+/* Adds the event, but not its text. */
+static bool line_parse(struct ledger *l, const char *line)
+{
+    struct ledger_event *e = str_alloc(sizeof *e);
+    const char *when = str_next(&(const char *){ line }, ' ');
+    const char *rest = strchrnul(line, ' ');
+    rest += *rest != '\0';
+    const char *word = str_next(&rest, ' ');
+    while (word && e->kind < LEDGER_KIND_COUNT && !str_equal(word, kinds[e->kind].word))
+        e->kind++;
+    if (!word || !is_field(when) || e->kind == LEDGER_KIND_COUNT ||
+        (e->kind == LEDGER_CREATED) != (l->first == NULL))
+        return false;
+    for (size_t i = 0; i < kinds[e->kind].field_count; i++) {
+        const char *field = str_next(&rest, ' ');
+        if (!field || !is_field(field))
+            return false;
+        e->fields[i] = str_equal(field, "-") ? "" : field;
+    }
+    e->line = line;
+    *(l->last ? &l->last->next : &l->first) = e;
+    l->last = e;
+    return rest[0] == '\0';
+}
+
+bool ledger_parse(struct ledger *l, const char *text, struct error *error)
+{
+    *l = (struct ledger){ .text = text };
+    size_t number = 1;
+    for (const char *rest = text, *line; (line = str_next(&rest, '\n')) != NULL; number++)
+        if (!line_parse(l, line))
+            return error_set(error, "line %zu is damaged, or was written by a newer version",
+                             number);
+    return (l->first && text[strlen(text) - 1] == '\n') || error_set(error, "it is incomplete");
+}
+
+static void line_add(struct ledger *l, const char *line)
+{
+    bool is_valid = line_parse(l, line);
+    ASSERT(is_valid);
+    l->text = str_format("%s%s\n", l->text ? l->text : "", line);
+}
+
+void ledger_add_fields(struct ledger *l, enum ledger_kind kind,
+                       const char *const fields[LEDGER_FIELDS_MAX])
+{
+    const char *line = str_format("%s %s", ledger_time(ledger_now_s()), kinds[kind].word);
+    for (size_t i = 0; i < kinds[kind].field_count; i++)
+        line = str_join(line, " ", fields[i][0] != '\0' ? fields[i] : "-");
+    line_add(l, line);
+}
+
+const struct ledger_event *ledger_find_fields(const struct ledger_event *from,
+                                              enum ledger_kind kind,
+                                              const char *const fields[LEDGER_FIELDS_MAX])
+{
+    const struct ledger_event *found = NULL;
+    for (const struct ledger_event *e = from; e; e = e->next) {
+        bool matches = e->kind == kind;
+        for (size_t i = 0; matches && i < kinds[kind].field_count; i++)
+            matches = fields[i] == NULL || str_equal(fields[i], e->fields[i]);
+        found = matches ? e : found;
+    }
+    return found;
+}
+
+bool ledger_is_active(const struct ledger_event *e)
+{
+    return e && e->kind == LEDGER_ADDED &&
+           !ledger_find(e, LEDGER_RETIRED, e->fields[0], e->fields[1]);
+}
+
+enum ledger_order ledger_compare(const struct ledger *l, const char *text)
+{
+    if (text == NULL || text[0] == '\0')
+        return LEDGER_IS_ABSENT;
+    if (!text_has_prefix(text, l->first->line))
+        return LEDGER_IS_FOREIGN;
+    return text_has_prefix(l->text, text) ? LEDGER_IS_INCLUDED : LEDGER_HAS_MORE;
+}
+
+void ledger_merge(struct ledger *l, const struct ledger *other)
+{
+    for (const struct ledger_event *e = other->first; e; e = e->next)
+        if ((e->kind == LEDGER_ISSUED || e->kind == LEDGER_REVOKED) &&
+            !ledger_find_fields(l->first, e->kind, e->fields))
+            line_add(l, e->line);
+}

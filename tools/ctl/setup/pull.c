@@ -1,0 +1,205 @@
+/* pull: brings an outdated or lost operator's directory up to date from the machines. They have
+ * everything but the CA's key, the clients' keys and the recovery key. */
+#include "rpc/wire/tls_issue.h"
+#include "tools/ctl/cli/output.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/setup/deployment.h"
+#include "tools/ctl/setup/remote.h"
+
+struct pull {
+    struct deployment deployment;
+    struct remote named;
+    struct remote machines[DESCRIPTION_MACHINES_MAX]; /* those that the named one lists */
+    const struct remote *source;                      /* the one with the longest ledger */
+    bool is_behind; /* otherwise the directory's own files may be newer, and are kept */
+};
+
+static const char *ledger_of(const struct remote *r)
+{
+    return str_of(remote_file(r, LEDGER_FILE));
+}
+
+static bool machine_fetch(struct remote *r, const char *host, struct error *error)
+{
+    bool ok = (remote_open(r, host) || error_set(error, "ssh does not reach %.300s", host)) &&
+              remote_fetch(r, error);
+    remote_close(r);
+    return ok;
+}
+
+static bool source_parse(struct pull *p, struct ledger *ret_ledger)
+{
+    struct deployment *d = &p->deployment;
+    const struct remote *r = p->source;
+    if (ledger_of(r)[0] == '\0')
+        return error_set(d->error, "%.300s has not been set up by `holdfastctl apply`", r->host);
+    if (!ledger_parse(ret_ledger, ledger_of(r), d->error))
+        return error_wrap(d->error, "the ledger on %.300s", r->host);
+    return description_parse(&d->description, str_format("%s:" DESCRIPTION_FILE, r->host),
+                             str_of(remote_file(r, DESCRIPTION_FILE)), d->error);
+}
+
+/* The machine that was named may have missed the latest changes. */
+static bool machines_fetch(struct pull *p, const char *host, struct ledger *ret_ledger)
+{
+    const struct description *all = &p->deployment.description;
+    struct error ignored;
+    p->source = &p->named;
+    if (!machine_fetch(&p->named, host, p->deployment.error) || !source_parse(p, ret_ledger))
+        return false;
+    for (size_t i = 0; i < all->machine_count; i++) {
+        struct remote *r = &p->machines[i];
+        if (str_equal(all->machines[i].host, host))
+            *r = p->named;
+        else if (machine_fetch(r, all->machines[i].host, &ignored) &&
+                 text_has_prefix(ledger_of(r), ledger_of(p->source)) &&
+                 strlen(ledger_of(r)) > strlen(ledger_of(p->source)))
+            p->source = r;
+    }
+    return source_parse(p, ret_ledger);
+}
+
+static void file_keep(struct deployment *d, const char *name)
+{
+    const char *kept =
+        str_format("before-pull/%s", strchr(name, '/') ? strchr(name, '/') + 1 : name);
+    if (!files_text(&d->files, name))
+        return;
+    files_put(&d->files, kept, files_get(&d->files, name), 0600);
+    printf("The previous %s is kept as %s\n", name, files_path(&d->files, kept));
+}
+
+static void file_take(struct pull *p, const char *name, const char *from, mode_t mode,
+                      bool replaces)
+{
+    struct deployment *d = &p->deployment;
+    struct slice ours = files_get(&d->files, name);
+    struct slice theirs = remote_file(p->source, from);
+    if (!theirs.data || (ours.data && (!replaces || slice_equal(ours, theirs))))
+        return;
+    file_keep(d, name);
+    files_put(&d->files, name, theirs, mode);
+}
+
+/* Without its certificate, a node would need a new one, perhaps from a CA that no client knows. */
+static void certificates_take(struct pull *p)
+{
+    struct deployment *d = &p->deployment;
+    for (const struct remote *r = p->machines; r < p->machines + DESCRIPTION_MACHINES_MAX; r++) {
+        const struct tls_pair pair = { remote_file(r, DEPLOYMENT_CERT_FILE),
+                                       remote_file(r, DEPLOYMENT_KEY_FILE) };
+        struct tls_identity cert;
+        const struct ledger_event *issued =
+            tls_identify(pair, &cert)
+                ? ledger_find(d->ledger.first, LEDGER_ISSUED, NULL, NULL, cert.serial)
+                : NULL;
+        if (!issued || !deployment_lists(d, issued->fields[0], r->host))
+            continue;
+        const char *name = str_format("%s/" DEPLOYMENT_CERT_FILE, issued->fields[0]);
+        if (!p->is_behind && files_text(&d->files, name))
+            continue;
+        files_put(&d->files, str_format("%s/" DEPLOYMENT_KEY_FILE, issued->fields[0]), pair.key,
+                  0640);
+        files_put(&d->files, name, pair.cert, 0644);
+    }
+}
+
+static bool ledger_take(struct pull *p, const struct ledger *theirs)
+{
+    struct deployment *d = &p->deployment;
+    const char *text = files_text(&d->files, "operator/" LEDGER_FILE);
+    struct ledger ours;
+    struct error ignored;
+    bool is_intact = text && ledger_parse(&ours, text, &ignored);
+    enum ledger_order order = is_intact ? ledger_compare(&ours, theirs->text) : LEDGER_HAS_MORE;
+    if (order == LEDGER_IS_FOREIGN)
+        return error_set(d->error, "%.300s belongs to another cluster than %.300s", d->files.dir,
+                         p->source->host);
+    p->is_behind = order == LEDGER_HAS_MORE;
+    d->ledger = p->is_behind ? *theirs : ours;
+    if (is_intact)
+        ledger_merge(&d->ledger, &ours);
+    else
+        file_keep(d, "operator/" LEDGER_FILE);
+    return true;
+}
+
+/* The ledger comes last, so that an interrupted run is repeated in full. */
+static bool files_take(struct pull *p)
+{
+    struct deployment *d = &p->deployment;
+    const struct ledger_event *applied = ledger_find(d->ledger.first, LEDGER_APPLIED, NULL);
+    const char *keys = (const char *)remote_file(p->source, DEPLOYMENT_KEYS_FILE).data;
+    if (applied == NULL || !str_equal(applied->fields[1], d->description.digest))
+        return error_set(
+            d->error,
+            "the " DESCRIPTION_FILE " on %.300s is not the latest one that the ledger "
+            "records; name another machine, or run `holdfastctl apply` where that one is",
+            p->source->host);
+    file_take(p, DESCRIPTION_FILE, DESCRIPTION_FILE, 0644, true);
+    file_take(p, "operator/" DEPLOYMENT_CA_FILE, DEPLOYMENT_CA_FILE, 0644, p->is_behind);
+    file_take(p, "operator/" DEPLOYMENT_CRL_FILE, DEPLOYMENT_CRL_FILE, 0644, p->is_behind);
+    for (const char *rest = applied->fields[2], *name; (name = str_next(&rest, ',')) != NULL;)
+        if (str_is_word(name))
+            file_take(p, str_format("files/%s", name), name, 0600, p->is_behind);
+    certificates_take(p);
+    if (keys && (p->is_behind || !files_text(&d->files, "operator/members.keys")) &&
+        !archive_keys_import(d, keys))
+        return false;
+    files_put(&d->files, "operator/" LEDGER_FILE, slice_of_text(d->ledger.text), 0644);
+    return files_commit(&d->files, d->error);
+}
+
+static void next_step_print(struct deployment *d, struct output *o)
+{
+    struct tls_identity ca;
+    const struct tls_pair pair = { files_get(&d->files, "operator/" DEPLOYMENT_CA_FILE),
+                                   files_get(&d->files, "operator/ca.key") };
+    bool has_ca = tls_identify(pair, &ca) && ca.key.size > 0;
+    bool lacks_recovery_key = files_text(&d->files, "operator/members.keys") &&
+                              !files_text(&d->files, "operator/recovery.key");
+    output_uint(o, "generation", d->description.generation);
+    output_bool(o, "has_ca_key", has_ca);
+    printf("%s is at generation %u.\n", d->files.dir, (unsigned)d->description.generation);
+    if (!has_ca || lacks_recovery_key)
+        printf(
+            "It lacks %s, which no machine has. Copy that into %s or,\nif it is lost, replace it:\n"
+            "    holdfastctl apply %s --rotate %s\n",
+            has_ca               ? "recovery.key"
+            : lacks_recovery_key ? "ca.key and recovery.key"
+                                 : "the current ca.key",
+            files_path(&d->files, "operator"), d->files.dir,
+            has_ca               ? "backup-keys"
+            : lacks_recovery_key ? "ca,backup-keys"
+                                 : "ca");
+}
+
+static enum ctl_exit pull_run(struct ctl *ctl)
+{
+    static struct pull p; /* large */
+    static struct error error;
+    struct ledger theirs;
+    if (ctl->args.argument_count != 2)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
+                                 "pull takes the operator's directory and the host of any machine");
+    if (!deployment_open(&p.deployment, ctl_argument(ctl, 0), &error) ||
+        !machines_fetch(&p, ctl_argument(ctl, 1), &theirs) || !ledger_take(&p, &theirs) ||
+        !files_take(&p))
+        return ctl_report_format(ctl, CTL_EXIT_ERROR, "%s", error.message);
+    next_step_print(&p.deployment, ctl->result);
+    return CTL_EXIT_SUCCESS;
+}
+
+const struct ctl_command ctl_pull_command = {
+    .name = "pull",
+    .arguments = "<directory> <host>",
+    .summary = "Updates an outdated or lost copy of the directory that `apply` uses",
+    .details =
+        "Fetches cluster.yaml, the record of certificates and the machines' secrets with `ssh\n"
+        "HOST sudo`, so name a machine that you trust. It changes nothing on the machines.\n"
+        "Files that it replaces are kept in before-pull.",
+    .examples = "holdfastctl pull prod 10.0.0.1",
+    .is_action = true,
+    .ignores_context = true,
+    .run = pull_run,
+};
