@@ -194,7 +194,8 @@ Test(options_file, an_override_replaces_and_unsets)
              override);
     cr_assert(parse(text), "it need not exist: %s", error.message);
     FILE *file = fopen(override, "we");
-    cr_assert(file && fputs("zone:\nbackup-repository: file:///c\n", file) >= 0 && fclose(file) == 0);
+    cr_assert(file && fputs("zone:\nbackup-repository: file:///c\n", file) >= 0 &&
+              fclose(file) == 0);
     bool ok = parse(text);
     unlink(override);
     cr_assert(ok, "%s", error.message);

@@ -71,7 +71,8 @@ static const struct row {
 
     /* The old CA goes last. */
     { "n1:cert,old-ca n2:cert,old-ca", "certify n1 n2; revoke n1 n2", NULL },
-    { "n1:cert,old-ca n2:unlisted n4:new", "certify n1; replace n2 n4; retire n2; revoke n1 n4", NULL },
+    { "n1:cert,old-ca n2:unlisted n4:new", "certify n1; replace n2 n4; retire n2; revoke n1 n4",
+      NULL },
     { "stranger n1:cert,old-ca", "certify n1", "has never listed it" },
 };
 
@@ -84,11 +85,15 @@ static struct plan_machine machine_parse(const char *traits, const struct plan_m
         .name = name,
         .host = name + 1,
         .zone = str_format("%d", name[1] % 3),
-        .role = name[0] == 's' ? ROLE_STANDBY : name[0] == 'p' ? ROLE_SPARE : ROLE_MEMBER,
+        .role = name[0] == 's'   ? ROLE_STANDBY
+                : name[0] == 'p' ? ROLE_SPARE
+                                 : ROLE_MEMBER,
         .is_listed = !IS("unlisted"),
         .has_joined = !IS("new"),
         .answers = !IS("unlisted") && !IS("dead") && !IS("no-ssh"),
-        .service = IS("starting") ? PLAN_STARTING : IS("new") || IS("stopped") ? PLAN_STOPPED : PLAN_RUNNING,
+        .service = IS("starting")               ? PLAN_STARTING
+                   : IS("new") || IS("stopped") ? PLAN_STOPPED
+                                                : PLAN_RUNNING,
         .changes = IS("new") && !IS("starting") ? ~0u : 0,
         .is_leader = IS("leader"),
         .is_in_maintenance = IS("maintenance"),
@@ -114,7 +119,8 @@ static void facts_parse(const char *words, struct plan_facts *f)
     for (const char *word; (word = str_next(&words, ' ')) != NULL;) {
         if (word[1] > '9')
             continue;
-        struct plan_machine m = machine_parse(word, f->count > 0 ? &f->machines[f->count - 1] : NULL);
+        struct plan_machine m =
+            machine_parse(word, f->count > 0 ? &f->machines[f->count - 1] : NULL);
         m.membership = f->has_cluster ? m.membership : PLAN_OUTSIDE;
         f->machines[f->count++] = m;
     }
@@ -122,8 +128,9 @@ static void facts_parse(const char *words, struct plan_facts *f)
 
 static const char *steps_format(const struct plan_facts *f, const struct apply_plan *plan)
 {
-    static const char *const actions[] = { "trust", "certify", "revoke",  "copy",   "bootstrap", "wake",
-                                           "start", "add",     "replace", "remove", "retire",    "restart" };
+    static const char *const actions[] = { "trust",     "certify", "revoke", "copy",
+                                           "bootstrap", "wake",    "start",  "add",
+                                           "replace",   "remove",  "retire", "restart" };
     const char *text = plan->is_refused ? "refused" : "";
     for (const struct plan_step *s = plan->steps; s < plan->steps + plan->count; s++) {
         text = str_join(text, "; ", actions[s->action]);
@@ -144,7 +151,8 @@ Test(apply_plan, table)
         plan_changes(&facts, &plan);
         const char *steps = steps_format(&facts, &plan);
         cr_expect(str_equal(steps, r->steps), "%s: %s", r->machines, steps);
-        cr_expect(r->obstacle ? strstr(plan.obstacle.message, r->obstacle) != NULL : !error_is_set(&plan.obstacle),
+        cr_expect(r->obstacle ? strstr(plan.obstacle.message, r->obstacle) != NULL
+                              : !error_is_set(&plan.obstacle),
                   "%s: obstacle \"%s\"", r->machines, plan.obstacle.message);
     }
 }
