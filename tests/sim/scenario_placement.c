@@ -310,7 +310,7 @@ static void test_link_cut_after_a_delay(struct scenario_run *s)
     scenario_advance(s, 200);
     link->slow_us = 0;
     cut(s, old, lost);
-    expect_served_by(s, EVERYONE, 5000);
+    expect_served_by(s, EVERYONE, 4300); /* L1's 5 s must also allow for a distant successor */
 }
 
 static void test_link_cut_and_change(struct scenario_run *s)
