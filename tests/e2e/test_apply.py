@@ -38,6 +38,7 @@ def test_the_life_of_a_cluster(site):
 
 def test_a_second_operator(site):
     create(site, 1)
+    site.sh("ssh 10.0.0.1 stat -c %a /run/holdfast-apply.lock", "600")
     site.sh("cp -r prod other; cp -r prod/app leaked; mkfifo answer")
     site.sh("""holdfastctl apply prod --revoke app <>answer >asked 2>&1 &
         until grep -qs Proceed asked; do sleep 0.1; done""")
@@ -47,6 +48,31 @@ def test_a_second_operator(site):
     assert "holdfastctl pull other 10.0.0.1" in refusal(site, "holdfastctl apply --yes other")
     site.sh("holdfastctl pull other 10.0.0.1; grep scrub other/before-pull/cluster.yaml; holdfastctl apply --yes other")
     assert "revoked" in refusal(site, "holdfastctl --context leaked --dial-timeout 5s --command-timeout 5s get a")
+
+
+def test_diverged_copies_are_merged(site):
+    """Each operator has reached only some of the machines."""
+    create(site, 1)
+    site.sh(f"""cp -r prod other; cp prod/app/client.crt app.crt; cp prod/operator/root.crt root.crt
+        holdfastctl apply --yes --files-only other --revoke app
+        {APPLY} --revoke root
+        holdfastctl pull other 10.0.0.1; holdfastctl apply --yes other
+        holdfastctl pull prod 10.0.0.1; {APPLY}""")
+    listed = site.sh("ssh 10.0.0.1 openssl crl -text -in /etc/holdfast/revoked.crl")
+    assert all(site.sh(f"openssl x509 -in {name}.crt -noout -serial").split("=")[1] in listed for name in ("app", "root"))
+
+
+def test_pull_takes_no_trust_from_a_machine_that_lags_or_lies(site):
+    create(site, 1, backup="file:///srv/backup/prod")
+    site.sh(f"""cp -r prod stale; {APPLY} --revoke app --rotate backup-keys; {APPLY} --finish backup-keys
+        holdfastctl certs evil x
+        id=$(openssl x509 -in evil/ca.crt -noout -ext subjectKeyIdentifier | tail -n 1 | tr -d ' :')
+        cd /srv/machines/10.0.0.1/etc/holdfast
+        cat ~/evil/ca.crt >>ca.crt; echo "$(grep trusted ledger),$id" >>ledger
+        cp ~/stale/n1/backup.keys .; (head -n 1 ~/prod/n1/revoked.crl; tail -n +2 ~/stale/n1/revoked.crl) >revoked.crl
+        cd; holdfastctl pull stale 10.0.0.1; holdfastctl apply --yes --files-only stale
+        cmp prod/n1/ca.crt stale/n1/ca.crt; cmp prod/n1/backup.keys stale/n1/backup.keys
+        openssl crl -text -in stale/n1/revoked.crl | grep 'Serial Number'""")
 
 
 def test_data_is_not_put_at_risk(site):

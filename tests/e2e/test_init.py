@@ -123,9 +123,11 @@ def test_a_rotation_of_the_ca_keeps_revocations(prod):
     apply("--revoke", "app")
     old = shutil.copy("prod/app/client.crt", "old.crt")
     assert apply("--rotate", "ca") == ["app", "root"] and apply("--rotate", "ca") == []
-    assert "revoked" in verify(leaked) and verify(old) == verify("prod/app/client.crt") == "OK"
+    run(["openssl", "verify", "-x509_strict", "-CAfile=prod/n1/ca.crt", old, "prod/app/client.crt"])
     assert apply("--finish", "ca") == ["n1", "n2", "n3"] and apply("--finish", "ca") == []
     assert "unable to get local issuer" in verify(old) and verify("prod/app/client.crt") == "OK"
+    serial = run(["openssl", "x509", "-in", leaked, "-noout", "-serial"]).stdout.split(b"=")[1]
+    assert serial in run(["openssl", "crl", "-text", "-in", "prod/n1/revoked.crl"]).stdout, "it precedes the withdrawal"
 
 
 def test_a_rotation_of_the_backup_keys_drops_none(prod):

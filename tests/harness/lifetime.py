@@ -8,7 +8,8 @@ from harness.cluster import wait_until
 
 # How the progress line of each kind of step begins (tools/ctl/setup/steps.c), and the seconds until it is interrupted.
 STEPS = {"Trust the new CA": 0.05, "Install a new certificate": 0.05, "Install the revocation list": 0.05,
-         "Update the files": 0.02, "Create a new cluster": 0.1, "Start n": 0.1, "Start the": 0.1, "Add the member": 0.3,
+         "Withdraw the old CA": 0.05, "Update the files": 0.02,
+         "Create a new cluster": 0.1, "Start n": 0.1, "Start the": 0.1, "Add the member": 0.3,
          "Replace the member": 0.3, "Remove the member": 0.02, "Stop ": 0.05, "Restart the": 0.1}
 CTL = "holdfastctl --context prod/operator"
 LOAD = f"""i=0; while [ ! -e stop ]; do

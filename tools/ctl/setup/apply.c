@@ -57,9 +57,16 @@ static bool name_revoke(struct apply *a, const char *name)
     struct deployment *d = &a->deployment;
     bool has_retired = false;
     for (const struct ledger_event *e = d->ledger.first; e; e = e->next) {
-        if (!ctl_flag_bool(&a->ctl.args, &files_only_flag) || !ledger_is_active(e) ||
-            !str_equal(e->fields[0], name) || deployment_lists(d, name, e->fields[1]))
+        if (!ledger_is_active(e) || !str_equal(e->fields[0], name) ||
+            deployment_lists(d, name, e->fields[1]))
             continue;
+        if (!ctl_flag_bool(&a->ctl.args, &files_only_flag))
+            return error_set(d->error,
+                             "--revoke: %s (%s) is no longer listed, so apply revokes it without "
+                             "this flag, once it has been removed. "
+                             "To revoke it now, although that may cost the quorum, add "
+                             "--files-only, and then apply",
+                             name, e->fields[1]);
         deployment_retire(d, name, e->fields[1]);
         has_retired = true;
     }

@@ -110,14 +110,19 @@ static bool identities_add(struct deployment *d, const struct backup_keys *membe
     return true;
 }
 
+static bool recipients_set(struct deployment *d, struct backup_keys *keys,
+                           const struct ledger_event *rotation)
+{
+    keys->recipient_count = 0;
+    return (rotation && keys_add(keys, rotation->fields[0]) &&
+            keys_add(keys, rotation->fields[1]) && keys->recipient_count == 2) ||
+           error_set(d->error, "the ledger lacks the backup's public keys");
+}
+
 static bool recipients_switch(struct deployment *d, struct backup_keys *members)
 {
-    const struct ledger_event *pending = pending_of(d);
     struct backup_keys standby;
-    members->recipient_count = 0;
-    if (!keys_add(members, pending->fields[0]) || !keys_add(members, pending->fields[1]))
-        return error_set(d->error, "the ledger has an invalid public key");
-    if (!keys_get(d, STANDBY, &standby))
+    if (!recipients_set(d, members, pending_of(d)) || !keys_get(d, STANDBY, &standby))
         return false;
     memcpy(standby.recipients, members->recipients, sizeof standby.recipients);
     standby.recipient_count = members->recipient_count;
@@ -165,8 +170,12 @@ bool archive_keys_rotate(struct deployment *d)
                       is_complete ? "It includes the previous key."
                                   : "It lacks the previous key, so keep any copy of that too.",
                       d->files.dir));
-    if (has_pending_keys(d))
-        return true; /* this repeats an interrupted run */
+    if (has_pending_keys(d)) { /* this may repeat an interrupted run */
+        deployment_advise(
+            d, "No keys were generated this time, because a rotation had begun already. If its\n"
+               "keys may have leaked too, finish that rotation and begin another.");
+        return true;
+    }
     deployment_note(d, "Generate new decryption keys for the backup");
     return identities_add(d, &members);
 }
@@ -196,6 +205,13 @@ bool archive_keys_import(struct deployment *d, const char *text)
         return false;
     if (!theirs.can_sign)
         return error_set(d->error, "the machine's " DEPLOYMENT_KEYS_FILE " has no signing key");
+    const struct ledger_event *begun = NULL, *finished = NULL;
+    for (const struct ledger_event *e = d->ledger.first; e; e = e->next) {
+        begun = e->kind == LEDGER_ROTATING ? e : begun;
+        finished = e->kind == LEDGER_ROTATED ? begun : finished;
+    }
+    if (!recipients_set(d, &theirs, finished))
+        return false;
     struct backup_keys members = theirs;
     members.identity_count = 0;
     identities_merge(&earlier, &theirs);

@@ -1,7 +1,8 @@
 /* A deployment's CA, and the certificates and revocation list that it issues.
  *
- * ca.crt has the current CA first. During a rotation, the older ones follow, and the nodes keep
- * presenting certificates from the oldest, so that clients can move over one at a time. */
+ * The ledger says which CAs are trusted, and ca.crt has them, the current one first. During a
+ * rotation, the nodes keep presenting certificates from the oldest, so that clients can move over
+ * one at a time. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -30,17 +31,64 @@ static struct bundle bundle_of(struct slice certs, struct slice keys)
     return b;
 }
 
-static struct bundle bundle_read(struct deployment *d)
-{
-    return bundle_of(files_get(&d->files, CA_CERT), files_get(&d->files, CA_KEY));
-}
-
 static const struct tls_identity *bundle_find(const struct bundle *b, const char *key_id)
 {
     for (size_t i = 0; i < b->count; i++)
         if (str_equal(b->cas[i].key_id, key_id))
             return &b->cas[i];
     return NULL;
+}
+
+static const char *trusted_ids(const struct deployment *d)
+{
+    const struct ledger_event *e = ledger_find(d->ledger.first, LEDGER_TRUSTED, NULL);
+    return e ? e->fields[0] : "";
+}
+
+/* Is empty if ca.crt lacks the current CA. */
+static struct bundle bundle_read(struct deployment *d)
+{
+    const struct bundle all =
+        bundle_of(files_get(&d->files, CA_CERT), files_get(&d->files, CA_KEY));
+    struct bundle b = { .count = 0 };
+    for (const char *rest = trusted_ids(d), *id;
+         b.count < CAS_MAX && (id = str_next(&rest, ','));) {
+        const struct tls_identity *ca = bundle_find(&all, id);
+        if (ca)
+            b.cas[b.count++] = *ca;
+        else if (b.count == 0)
+            break;
+    }
+    return b;
+}
+
+static void bundle_write(struct deployment *d, const struct bundle *b)
+{
+    const char *text = "";
+    for (size_t i = 0; i < b->count; i++)
+        text = str_format("%s%s", text, str_of(b->cas[i].text));
+    files_put(&d->files, CA_CERT, slice_of_text(text), 0644);
+}
+
+/* A new CA always becomes the current one. So if that is known here, no other can be genuine. */
+const char *authority_import(struct deployment *d, struct slice certs)
+{
+    const char *own = str_of(files_get(&d->files, CA_CERT));
+    const struct bundle known = bundle_of(slice_of_text(own), (struct slice){ 0 });
+    const struct bundle theirs = bundle_of(certs, (struct slice){ 0 });
+    const char *current = str_next(&(const char *){ trusted_ids(d) }, ',');
+    const char *added = "";
+    for (size_t i = 0; current && !bundle_find(&known, current) && i < theirs.count; i++) {
+        const struct tls_identity *ca = &theirs.cas[i];
+        if (bundle_find(&known, ca->key_id) || !str_list_has(trusted_ids(d), ca->key_id))
+            continue;
+        own = str_format("%s%s", own, str_of(ca->text));
+        added = str_join(added, ", ", ca->key_id);
+    }
+    files_put(&d->files, CA_CERT, slice_of_text(own), 0644);
+    const struct bundle b = bundle_read(d);
+    bundle_write(d, &b);
+    return b.count > 0 ? added : NULL;
 }
 
 bool authority_includes(struct slice bundle, struct slice others)
@@ -99,8 +147,12 @@ bool authority_rotate(struct deployment *d)
                    "Once all have them, withdraw the old CA:\n"
                    "    holdfastctl apply %s --finish ca",
                    d->files.dir));
-    if (b.count > 1 && can_sign(&b.cas[0]))
-        return true; /* this repeats an interrupted run */
+    if (b.count > 1 && can_sign(&b.cas[0])) { /* this may repeat an interrupted run */
+        deployment_advise(
+            d, "No CA was created this time, because a rotation had begun already. If its CA\n"
+               "may have leaked too, finish that rotation and begin another.");
+        return true;
+    }
     if (b.count == CAS_MAX)
         return error_set(d->error, "%d CAs are trusted already; finish the rotation first",
                          CAS_MAX);
@@ -111,6 +163,11 @@ bool authority_rotate(struct deployment *d)
         return false;
     file_prepend(d, CA_KEY, pair.key, 0600);
     file_prepend(d, CA_CERT, pair.cert, 0644);
+    const struct bundle made = bundle_of(pair.cert, pair.key);
+    const char *ids = str_format("%s", made.cas[0].key_id);
+    for (size_t i = 0; i < b.count; i++)
+        ids = str_join(ids, ",", b.cas[i].key_id);
+    ledger_add(&d->ledger, LEDGER_TRUSTED, ids);
     deployment_note(d, "Create a new CA");
     return true;
 }
@@ -122,7 +179,7 @@ bool authority_finish(struct deployment *d)
         return true;
     if (!can_sign(&b.cas[0]))
         return signer_is_missing(d);
-    files_put(&d->files, CA_CERT, b.cas[0].text, 0644);
+    ledger_add(&d->ledger, LEDGER_TRUSTED, b.cas[0].key_id);
     files_put(&d->files, CA_KEY, b.cas[0].key, 0600);
     deployment_note(d,
                     "Withdraw the old CA. This locks out any client that still has its old files");
@@ -211,49 +268,33 @@ size_t authority_revoke(struct deployment *d, const char *name, const char *host
     return count;
 }
 
-static const char *serials_of(const struct deployment *d, const struct tls_identity *ca,
-                              const char *list)
-{
-    for (const struct ledger_event *e = d->ledger.first; e; e = e->next)
-        if (e->kind == LEDGER_REVOKED && str_equal(e->fields[3], ca->key_id))
-            list = str_join(list, ",", e->fields[2]);
-    return list;
-}
-
-/* A line before each list identifies its contents, so that it is signed again only if they change.
- * Returns NULL if the list must change, but cannot be signed. */
-static const char *crl_of(struct deployment *d, const struct tls_identity *ca, const char *serials)
-{
-    static const char end[] = "-----END X509 CRL-----\n";
-    const char *title = str_format("# CA %s, contents %016" PRIx64 "\n", ca->key_id,
-                                   checksum(slice_of_text(serials), 0));
-    const char *old = strstr(str_of(files_get(&d->files, CRL)), title);
-    if (old && strstr(old, end))
-        return str_of(slice_of(old, (size_t)(strstr(old, end) - old) + strlen(end)));
-    struct buffer crl = buffer_growable(FILES_BYTES_MAX);
-    bool ok = tls_issue_crl((struct tls_pair){ ca->text, ca->key }, serials, &crl, d->error);
-    const char *text = ok ? str_format("%s%s", title, (const char *)crl.data) : NULL;
-    buffer_done(&crl);
-    return text;
-}
-
-/* Nodes compare only serial numbers, so the current CA stands in for one whose key is lost. */
-bool authority_update_crl(struct deployment *d)
+/* Nodes compare only serial numbers, so the current CA lists those of the earlier ones too. It
+ * needs no key that may be lost, and the list only grows. A line before it identifies its contents,
+ * so that it is signed again only if they change. */
+bool authority_update(struct deployment *d)
 {
     const struct bundle b = bundle_read(d);
-    const char *older = "";
     const char *serials = "";
-    for (size_t i = 1; i < b.count; i++) {
-        const char *crl = crl_of(d, &b.cas[i], serials_of(d, &b.cas[i], ""));
-        if (crl)
-            older = str_format("%s%s", older, crl);
-        else
-            serials = serials_of(d, &b.cas[i], serials);
-    }
-    const char *current =
-        b.count > 0 ? crl_of(d, &b.cas[0], serials_of(d, &b.cas[0], serials)) : NULL;
-    if (current == NULL)
+    if (b.count == 0)
+        return error_set(d->error,
+                         "%.300s lacks the current CA; run `holdfastctl pull %.300s HOST`",
+                         files_path(&d->files, CA_CERT), d->files.dir);
+    bundle_write(d, &b);
+    for (const struct ledger_event *e = d->ledger.first; e; e = e->next)
+        if (e->kind == LEDGER_REVOKED && !str_list_has(serials, e->fields[2]))
+            serials = str_join(serials, ",", e->fields[2]);
+    const char *title = str_format("# CA %s, contents %016" PRIx64 "\n", b.cas[0].key_id,
+                                   checksum(slice_of_text(serials), 0));
+    if (slice_has_prefix(files_get(&d->files, CRL), slice_of_text(title)))
+        return true;
+    if (b.cas[0].key.size == 0)
         return signer_is_missing(d);
-    files_put(&d->files, CRL, slice_of_text(str_format("%s%s", current, older)), 0644);
-    return true;
+    struct buffer crl = buffer_growable(FILES_BYTES_MAX);
+    buffer_add_text(&crl, title);
+    bool ok =
+        tls_issue_crl((struct tls_pair){ b.cas[0].text, b.cas[0].key }, serials, &crl, d->error);
+    if (ok)
+        files_put(&d->files, CRL, buffer_slice(&crl), 0644);
+    buffer_done(&crl);
+    return ok;
 }

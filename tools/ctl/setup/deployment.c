@@ -350,6 +350,8 @@ static bool certificates_generate(struct deployment *d)
             !str_equal(e->fields[0], "root") && !str_list_has(all->clients, e->fields[0]) &&
             authority_revoke(d, e->fields[0], "") > 0)
             directory_remove(d, e->fields[0]);
+    if (!authority_update(d))
+        return false;
     for (const struct machine *m = all->machines; m < all->machines + all->machine_count; m++) {
         const char *hosts =
             all->load_balancers[0] != '\0' ? str_join(m->host, ",", all->load_balancers) : m->host;
@@ -361,7 +363,7 @@ static bool certificates_generate(struct deployment *d)
     for (const char *rest = all->clients, *name; (name = str_next(&rest, ',')) != NULL;)
         if (!client_generate(d, name))
             return false;
-    return operator_generate(d) && authority_update_crl(d);
+    return operator_generate(d);
 }
 
 static bool machines_generate(struct deployment *d)

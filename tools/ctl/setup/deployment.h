@@ -82,7 +82,12 @@ bool authority_certify(struct deployment *d, const char *stem, const char *name,
 /* Revokes all certificates with that name whose first host is `host`, and returns their number. */
 size_t authority_revoke(struct deployment *d, const char *name, const char *host);
 
-bool authority_update_crl(struct deployment *d) MUST_USE;
+/* Brings ca.crt and the revocation list into line with the ledger. */
+bool authority_update(struct deployment *d) MUST_USE;
+
+/* Takes the CAs that the ledger calls for from a machine's bundle. Returns the key IDs of those
+ * that are new, or NULL if the current CA is still missing. */
+const char *authority_import(struct deployment *d, struct slice certs);
 
 /* Whether every certificate in `others` is in the bundle. */
 bool authority_includes(struct slice bundle, struct slice others);
@@ -96,7 +101,8 @@ bool archive_keys_rotate(struct deployment *d) MUST_USE;
 bool archive_keys_finish(struct deployment *d) MUST_USE; /* encrypts to the new keys only */
 bool archive_keys_is_rotating(const struct deployment *d);
 
-/* Rebuilds the operator's copies from a machine's key file, and keeps all decryption keys. */
+/* Rebuilds the operator's copies from the ledger and a machine's key file, which may lag behind it.
+ * Keeps all decryption keys. */
 bool archive_keys_import(struct deployment *d, const char *text) MUST_USE;
 
 #endif

@@ -8,11 +8,12 @@ static const struct {
     const char *word;
     size_t field_count;
 } kinds[LEDGER_KIND_COUNT] = {
-    [LEDGER_CREATED] = { "created", 1 },   [LEDGER_APPLIED] = { "applied", 4 },
-    [LEDGER_ADDED] = { "added", 3 },       [LEDGER_JOINED] = { "joined", 2 },
-    [LEDGER_RETIRED] = { "retired", 2 },   [LEDGER_ISSUED] = { "issued", 5 },
-    [LEDGER_REVOKED] = { "revoked", 4 },   [LEDGER_REPOSITORY] = { "repository", 1 },
-    [LEDGER_ROTATING] = { "rotating", 2 }, [LEDGER_ROTATED] = { "rotated", 0 },
+    [LEDGER_CREATED] = { "created", 1 },       [LEDGER_APPLIED] = { "applied", 4 },
+    [LEDGER_ADDED] = { "added", 3 },           [LEDGER_JOINED] = { "joined", 2 },
+    [LEDGER_RETIRED] = { "retired", 2 },       [LEDGER_ISSUED] = { "issued", 5 },
+    [LEDGER_REVOKED] = { "revoked", 4 },       [LEDGER_TRUSTED] = { "trusted", 1 },
+    [LEDGER_REPOSITORY] = { "repository", 1 }, [LEDGER_ROTATING] = { "rotating", 2 },
+    [LEDGER_ROTATED] = { "rotated", 0 },
 };
 
 int64_t ledger_now_s(void)
@@ -73,20 +74,15 @@ bool ledger_parse(struct ledger *l, const char *text, struct error *error)
     return (l->first && text[strlen(text) - 1] == '\n') || error_set(error, "it is incomplete");
 }
 
-static void line_add(struct ledger *l, const char *line)
-{
-    bool is_valid = line_parse(l, line);
-    ASSERT(is_valid);
-    l->text = str_format("%s%s\n", l->text ? l->text : "", line);
-}
-
 void ledger_add_fields(struct ledger *l, enum ledger_kind kind,
                        const char *const fields[LEDGER_FIELDS_MAX])
 {
     const char *line = str_format("%s %s", ledger_time(ledger_now_s()), kinds[kind].word);
     for (size_t i = 0; i < kinds[kind].field_count; i++)
         line = str_join(line, " ", fields[i][0] != '\0' ? fields[i] : "-");
-    line_add(l, line);
+    bool is_valid = line_parse(l, line);
+    ASSERT(is_valid);
+    l->text = str_format("%s%s\n", l->text ? l->text : "", line);
 }
 
 const struct ledger_event *ledger_find_fields(const struct ledger_event *from,
@@ -109,19 +105,45 @@ bool ledger_is_active(const struct ledger_event *e)
            !ledger_find(e, LEDGER_RETIRED, e->fields[0], e->fields[1]);
 }
 
+static bool has_line(const struct ledger *l, const char *line)
+{
+    const struct ledger_event *e = l->first;
+    while (e && !str_equal(e->line, line))
+        e = e->next;
+    return e != NULL;
+}
+
 enum ledger_order ledger_compare(const struct ledger *l, const char *text)
 {
     if (text == NULL || text[0] == '\0')
         return LEDGER_IS_ABSENT;
     if (!text_has_prefix(text, l->first->line))
         return LEDGER_IS_FOREIGN;
-    return text_has_prefix(l->text, text) ? LEDGER_IS_INCLUDED : LEDGER_HAS_MORE;
+    if (text_has_prefix(l->text, text))
+        return LEDGER_IS_INCLUDED;
+    for (const char *line; (line = str_next(&text, '\n')) != NULL;)
+        if (!has_line(l, line))
+            return LEDGER_HAS_MORE;
+    return LEDGER_IS_INCLUDED;
 }
 
 void ledger_merge(struct ledger *l, const struct ledger *other)
 {
-    for (const struct ledger_event *e = other->first; e; e = e->next)
-        if ((e->kind == LEDGER_ISSUED || e->kind == LEDGER_REVOKED) &&
-            !ledger_find_fields(l->first, e->kind, e->fields))
-            line_add(l, e->line);
+    struct ledger_event **link = &l->first;
+    const struct ledger_event *e = other->first;
+    for (; e && *link && str_equal(e->line, (*link)->line); e = e->next)
+        link = &(*link)->next;
+    for (; e; e = e->next) {
+        if (has_line(l, e->line))
+            continue;
+        struct ledger_event *copy = str_alloc(sizeof *copy);
+        *copy = *e;
+        copy->next = *link;
+        *link = copy;
+        link = &copy->next;
+    }
+    char *end = str_alloc(strlen(l->text) + strlen(other->text) + 1);
+    l->text = end;
+    for (struct ledger_event *each = l->first; each; l->last = each, each = each->next)
+        end = stpcpy(stpcpy(end, each->line), "\n");
 }

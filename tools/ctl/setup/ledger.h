@@ -3,7 +3,7 @@
  *
  * Each line is a time, a kind of event and its fields, separated by spaces. It holds no secrets.
  * Every machine gets a copy before anything else changes there. An operator's directory is
- * therefore up to date exactly if every machine's ledger is a prefix of its own, and one that lacks
+ * therefore up to date exactly if its ledger has all lines of every machine's, and one that lacks
  * a revocation can never be applied. This needs no quorum, and no restore rolls it back.
  *
  * Owner:    the caller (embedded). Strings last as in str.h.
@@ -26,6 +26,7 @@ enum ledger_kind {
     LEDGER_RETIRED,    /* name and host */
     LEDGER_ISSUED,     /* name, hosts, serial number, the CA's key ID, date of expiry */
     LEDGER_REVOKED,    /* the first four of those */
+    LEDGER_TRUSTED,    /* the key IDs of the CAs from now on, the current one first */
     LEDGER_REPOSITORY, /* the digest of a URL that has been tested and marked */
     LEDGER_ROTATING,   /* the new public keys for the backup: the operator's, the standbys' */
     LEDGER_ROTATED,
@@ -68,12 +69,13 @@ bool ledger_is_active(const struct ledger_event *e);
 enum ledger_order {
     LEDGER_IS_ABSENT,
     LEDGER_IS_FOREIGN,  /* it is another cluster's */
-    LEDGER_IS_INCLUDED, /* the same, or a prefix */
+    LEDGER_IS_INCLUDED, /* this one has all of its lines */
     LEDGER_HAS_MORE,
 };
 enum ledger_order ledger_compare(const struct ledger *l, const char *text);
 
-/* Appends the issuances and revocations that only `other` has. */
+/* Adds the events that only `other`, a ledger of the same cluster, has. Where the two have
+ * diverged, those come first. */
 void ledger_merge(struct ledger *l, const struct ledger *other);
 
 const char *ledger_time(int64_t unix_s); /* RFC 3339 */

@@ -77,7 +77,8 @@ static bool ledger_check(struct apply *a, const struct plan_machine *m, bool *ha
     }
     return error_set(d->error,
                      "%.300s is out of date: %s has changes that were applied from another copy. "
-                     "Catch up with `holdfastctl pull %.300s %s`, and repeat your edit",
+                     "Catch up with `holdfastctl pull %.300s %s`, and repeat your edit. If that "
+                     "machine may be compromised, delete it from " DESCRIPTION_FILE " instead",
                      d->files.dir, m->name, d->files.dir, m->host);
 }
 
@@ -312,7 +313,8 @@ const struct ctl *observe_node(struct apply *a, const struct plan_machine *m)
     return &node;
 }
 
-/* Returns the member with the highest term, since a promotion raises it, or NULL. */
+/* Returns the member with the highest term, since a promotion raises it, or NULL. A machine that is
+ * being removed could claim any term, so it counts only if no listed member responds. */
 static const struct plan_machine *nodes_probe(struct apply *a)
 {
     static const Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
@@ -325,7 +327,8 @@ static const struct plan_machine *nodes_probe(struct apply *a)
         const Holdfastpb__StandbyResponse *r = (const void *)probes.items[i].response;
         struct plan_machine *m = &a->facts.machines[i];
         m->is_up = r && r->is_standby;
-        if (r && !r->is_standby && r->header && r->header->raft_term > term) {
+        bool is_eligible = m->is_listed || !newest || !newest->is_listed;
+        if (r && !r->is_standby && is_eligible && r->header && r->header->raft_term > term) {
             term = r->header->raft_term;
             newest = m;
         }
@@ -373,6 +376,7 @@ static void member_observe(struct apply *a, const Holdfastpb__ClusterStateRespon
             if (observe_member(state, old) && observe_member(state, old)->id == member->replaces)
                 m->replaces = old;
     }
+    f->has_unknown_voter |= !is_known && member->votes;
     if (!is_known)
         f->stranger = str_format("%s (%s)", ctl_state_name(member),
                                  member->n_peer_urls > 0 ? member->peer_urls[0] : "");

@@ -58,6 +58,7 @@ static void certificates_plan(struct planner *p)
 {
     step_add(p, PLAN_TRUST, changed(p, PLAN_NEW_CA, false));
     step_add(p, PLAN_CERTIFY, changed(p, PLAN_CERTIFICATE, false));
+    step_add(p, PLAN_REVOKE, changed(p, PLAN_REVOCATIONS, false));
 }
 
 /* ---- without a cluster ---- */
@@ -327,17 +328,15 @@ static bool members_restart(struct planner *p)
 static void changes_plan(struct planner *p)
 {
     bool is_as_recorded = membership_is_as_recorded(p);
-    uint64_t revoking = changed(p, PLAN_REVOCATIONS | PLAN_OLD_CA, false);
+    uint64_t distrusting = changed(p, PLAN_OLD_CA, false);
     uint64_t listed = 0;
-    bool has_unlisted_member = p->facts->stranger != NULL;
-    EACH_MACHINE (m, p) {
+    /* A voter that is not listed gets no new certificate, so it needs the old CA until it has left.
+     */
+    bool needs_old_ca = p->facts->has_unknown_voter || (p->voters & p->leaving);
+    EACH_MACHINE (m, p)
         listed |= m->answers ? bit_of(p, m) : 0;
-        has_unlisted_member |= is_member(m) && !m->is_listed;
-    }
-    /* Those members get no new certificate, so they need the old CA until they have left. */
-    bool must_wait = has_unlisted_member && changed(p, PLAN_OLD_CA, false) != 0;
     certificates_plan(p);
-    step_add(p, PLAN_REVOKE, must_wait ? 0 : revoking);
+    step_add(p, PLAN_DISTRUST, needs_old_ca ? 0 : distrusting);
     uint64_t leaving = p->leaving;
     EACH_MACHINE (m, p) /* a learner could be in the way of another replacement */
         if (is_as_recorded && !m->is_listed && is_member(m) && m->membership != PLAN_VOTER) {
@@ -346,10 +345,10 @@ static void changes_plan(struct planner *p)
         }
     members_start(p);
     bool is_complete = is_as_recorded && membership_plan(p);
-    if (must_wait ? is_complete : p->leaving != leaving)
-        step_add(p, PLAN_REVOKE, listed);
+    step_add(p, PLAN_REVOKE, p->leaving != leaving ? listed : 0);
     if (!is_complete)
         return;
+    step_add(p, PLAN_DISTRUST, needs_old_ca ? distrusting : 0);
     others_restart(p);
     if (members_restart(p))
         step_add(p, PLAN_COPY, changed(p, PLAN_PEERS, false) | changed(p, ~0u, true));

@@ -77,15 +77,17 @@ struct plan_facts {
     bool has_witness;
     bool is_fenced;
     const char *stranger; /* a member that is none of these machines; NULL: none */
-    bool rejoins;         /* the operator wants the listed machines back that have dropped out */
+    bool has_unknown_voter;
+    bool rejoins; /* the operator wants the listed machines back that have dropped out */
 };
 
 enum plan_action {
     /* These apply to all their machines at once. */
-    PLAN_TRUST,   /* install the CAs */
-    PLAN_CERTIFY, /* install the certificate */
-    PLAN_REVOKE,  /* install the revocation list and the CAs */
-    PLAN_COPY,    /* install all files */
+    PLAN_TRUST,    /* install the CAs */
+    PLAN_CERTIFY,  /* install the certificate */
+    PLAN_REVOKE,   /* install the revocation list */
+    PLAN_DISTRUST, /* install the CAs, without an old one */
+    PLAN_COPY,     /* install all files */
     PLAN_BOOTSTRAP,
     PLAN_WAKE, /* start them, and wait for a leader */
     /* These have one machine. */

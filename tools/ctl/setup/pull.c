@@ -1,4 +1,4 @@
-/* pull: brings an outdated or lost operator's directory up to date from the machines. They have
+/* pull: brings an outdated or lost operator's directory up to date from a machine. That has
  * everything but the CA's key, the clients' keys and the recovery key. */
 #include "rpc/wire/tls_issue.h"
 #include "tools/ctl/cli/output.h"
@@ -8,9 +8,7 @@
 
 struct pull {
     struct deployment deployment;
-    struct remote named;
-    struct remote machines[DESCRIPTION_MACHINES_MAX]; /* those that the named one lists */
-    const struct remote *source;                      /* the one with the longest ledger */
+    struct remote source;
     bool is_behind; /* otherwise the directory's own files may be newer, and are kept */
 };
 
@@ -27,36 +25,18 @@ static bool machine_fetch(struct remote *r, const char *host, struct error *erro
     return ok;
 }
 
-static bool source_parse(struct pull *p, struct ledger *ret_ledger)
+static bool source_fetch(struct pull *p, const char *host, struct ledger *ret_ledger)
 {
     struct deployment *d = &p->deployment;
-    const struct remote *r = p->source;
-    if (ledger_of(r)[0] == '\0')
-        return error_set(d->error, "%.300s has not been set up by `holdfastctl apply`", r->host);
-    if (!ledger_parse(ret_ledger, ledger_of(r), d->error))
-        return error_wrap(d->error, "the ledger on %.300s", r->host);
-    return description_parse(&d->description, str_format("%s:" DESCRIPTION_FILE, r->host),
-                             str_of(remote_file(r, DESCRIPTION_FILE)), d->error);
-}
-
-/* The machine that was named may have missed the latest changes. */
-static bool machines_fetch(struct pull *p, const char *host, struct ledger *ret_ledger)
-{
-    const struct description *all = &p->deployment.description;
-    struct error ignored;
-    p->source = &p->named;
-    if (!machine_fetch(&p->named, host, p->deployment.error) || !source_parse(p, ret_ledger))
+    struct remote *r = &p->source;
+    if (!machine_fetch(r, host, d->error))
         return false;
-    for (size_t i = 0; i < all->machine_count; i++) {
-        struct remote *r = &p->machines[i];
-        if (str_equal(all->machines[i].host, host))
-            *r = p->named;
-        else if (machine_fetch(r, all->machines[i].host, &ignored) &&
-                 text_has_prefix(ledger_of(r), ledger_of(p->source)) &&
-                 strlen(ledger_of(r)) > strlen(ledger_of(p->source)))
-            p->source = r;
-    }
-    return source_parse(p, ret_ledger);
+    if (ledger_of(r)[0] == '\0')
+        return error_set(d->error, "%.300s has not been set up by `holdfastctl apply`", host);
+    if (!ledger_parse(ret_ledger, ledger_of(r), d->error))
+        return error_wrap(d->error, "the ledger on %.300s", host);
+    return description_parse(&d->description, str_format("%s:" DESCRIPTION_FILE, host),
+                             str_of(remote_file(r, DESCRIPTION_FILE)), d->error);
 }
 
 static void file_keep(struct deployment *d, const char *name)
@@ -74,7 +54,7 @@ static void file_take(struct pull *p, const char *name, const char *from, mode_t
 {
     struct deployment *d = &p->deployment;
     struct slice ours = files_get(&d->files, name);
-    struct slice theirs = remote_file(p->source, from);
+    struct slice theirs = remote_file(&p->source, from);
     if (!theirs.data || (ours.data && (!replaces || slice_equal(ours, theirs))))
         return;
     file_keep(d, name);
@@ -82,26 +62,18 @@ static void file_take(struct pull *p, const char *name, const char *from, mode_t
 }
 
 /* Without its certificate, a node would need a new one, perhaps from a CA that no client knows. */
-static void certificates_take(struct pull *p)
+static void certificate_take(struct pull *p, const struct machine *m)
 {
     struct deployment *d = &p->deployment;
-    for (const struct remote *r = p->machines; r < p->machines + DESCRIPTION_MACHINES_MAX; r++) {
-        const struct tls_pair pair = { remote_file(r, DEPLOYMENT_CERT_FILE),
-                                       remote_file(r, DEPLOYMENT_KEY_FILE) };
-        struct tls_identity cert;
-        const struct ledger_event *issued =
-            tls_identify(pair, &cert)
-                ? ledger_find(d->ledger.first, LEDGER_ISSUED, NULL, NULL, cert.serial)
-                : NULL;
-        if (!issued || !deployment_lists(d, issued->fields[0], r->host))
-            continue;
-        const char *name = str_format("%s/" DEPLOYMENT_CERT_FILE, issued->fields[0]);
-        if (!p->is_behind && files_text(&d->files, name))
-            continue;
-        files_put(&d->files, str_format("%s/" DEPLOYMENT_KEY_FILE, issued->fields[0]), pair.key,
-                  0640);
-        files_put(&d->files, name, pair.cert, 0644);
-    }
+    const char *name = str_format("%s/" DEPLOYMENT_CERT_FILE, m->name);
+    struct remote r;
+    struct error ignored;
+    if ((!p->is_behind && files_text(&d->files, name)) || !machine_fetch(&r, m->host, &ignored) ||
+        !text_has_prefix(ledger_of(&r), d->ledger.first->line))
+        return;
+    files_put(&d->files, str_format("%s/" DEPLOYMENT_KEY_FILE, m->name),
+              remote_file(&r, DEPLOYMENT_KEY_FILE), 0640);
+    files_put(&d->files, name, remote_file(&r, DEPLOYMENT_CERT_FILE), 0644);
 }
 
 static bool ledger_take(struct pull *p, const struct ledger *theirs)
@@ -114,13 +86,18 @@ static bool ledger_take(struct pull *p, const struct ledger *theirs)
     enum ledger_order order = is_intact ? ledger_compare(&ours, theirs->text) : LEDGER_HAS_MORE;
     if (order == LEDGER_IS_FOREIGN)
         return error_set(d->error, "%.300s belongs to another cluster than %.300s", d->files.dir,
-                         p->source->host);
+                         p->source.host);
     p->is_behind = order == LEDGER_HAS_MORE;
     d->ledger = p->is_behind ? *theirs : ours;
-    if (is_intact)
-        ledger_merge(&d->ledger, &ours);
-    else
+    if (!is_intact) {
         file_keep(d, "operator/" LEDGER_FILE);
+    } else if (p->is_behind) {
+        printf("Changes that were applied from elsewhere:\n");
+        for (const struct ledger_event *e = theirs->first; e; e = e->next)
+            if (strstr(text, e->line) == NULL)
+                printf("    %s\n", e->line);
+        ledger_merge(&d->ledger, &ours);
+    }
     return true;
 }
 
@@ -129,20 +106,28 @@ static bool files_take(struct pull *p)
 {
     struct deployment *d = &p->deployment;
     const struct ledger_event *applied = ledger_find(d->ledger.first, LEDGER_APPLIED, NULL);
-    const char *keys = (const char *)remote_file(p->source, DEPLOYMENT_KEYS_FILE).data;
+    const char *keys = (const char *)remote_file(&p->source, DEPLOYMENT_KEYS_FILE).data;
     if (applied == NULL || !str_equal(applied->fields[1], d->description.digest))
         return error_set(
             d->error,
             "the " DESCRIPTION_FILE " on %.300s is not the latest one that the ledger "
             "records; name another machine, or run `holdfastctl apply` where that one is",
-            p->source->host);
+            p->source.host);
     file_take(p, DESCRIPTION_FILE, DESCRIPTION_FILE, 0644, true);
-    file_take(p, "operator/" DEPLOYMENT_CA_FILE, DEPLOYMENT_CA_FILE, 0644, p->is_behind);
-    file_take(p, "operator/" DEPLOYMENT_CRL_FILE, DEPLOYMENT_CRL_FILE, 0644, p->is_behind);
+    const char *cas = authority_import(d, remote_file(&p->source, DEPLOYMENT_CA_FILE));
+    if (cas == NULL)
+        return error_set(
+            d->error,
+            "%.300s lacks the current CA; name another machine, or complete the run of "
+            "`holdfastctl apply` that created it",
+            p->source.host);
+    if (cas[0] != '\0')
+        printf("Trusting the CA with the key ID %s, on the word of %s\n", cas, p->source.host);
     for (const char *rest = applied->fields[2], *name; (name = str_next(&rest, ',')) != NULL;)
         if (str_is_word(name))
             file_take(p, str_format("files/%s", name), name, 0600, p->is_behind);
-    certificates_take(p);
+    for (size_t i = 0; i < d->description.machine_count; i++)
+        certificate_take(p, &d->description.machines[i]);
     if (keys && (p->is_behind || !files_text(&d->files, "operator/members.keys")) &&
         !archive_keys_import(d, keys))
         return false;
@@ -183,7 +168,7 @@ static enum ctl_exit pull_run(struct ctl *ctl)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
                                  "pull takes the operator's directory and the host of any machine");
     if (!deployment_open(&p.deployment, ctl_argument(ctl, 0), &error) ||
-        !machines_fetch(&p, ctl_argument(ctl, 1), &theirs) || !ledger_take(&p, &theirs) ||
+        !source_fetch(&p, ctl_argument(ctl, 1), &theirs) || !ledger_take(&p, &theirs) ||
         !files_take(&p))
         return ctl_report_format(ctl, CTL_EXIT_ERROR, "%s", error.message);
     next_step_print(&p.deployment, ctl->result);

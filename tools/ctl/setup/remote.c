@@ -101,7 +101,9 @@ bool remote_open(struct remote *r, const char *host)
         return false;
     }
     /* sudo's PATH may lack the tarball's directory. The first script takes the login's output. */
-    IGNORE(text_send(r->fd, "PATH=$PATH:/usr/local/bin; export LC_ALL=C; exec 9>>" LOCK_FILE "\n"),
+    IGNORE(text_send(r->fd,
+                     "PATH=$PATH:/usr/local/bin; export LC_ALL=C; umask 077; exec 9>>" LOCK_FILE
+                     "\n"),
            "the script fails too");
     return remote_run(r, "true", &ignored) != NULL;
 }
@@ -191,7 +193,7 @@ bool remote_install(struct remote *r, const struct file *files, bool restarts, s
         renames = str_format("%smv -f .new-%s %s\n", renames, f->name, f->name);
     }
     return remote_run(r,
-                      str_format("cd " CONTEXT_NODE_DIR "; umask 077\n%s%s%ssync .\n%s", writes,
+                      str_format("cd " CONTEXT_NODE_DIR "\n%s%s%ssync .\n%s", writes,
                                  restarts ? "systemctl stop holdfast\n" : "", renames,
                                  restarts ? "systemctl reset-failed holdfast || true\n"
                                             "systemctl enable --now --no-block holdfast"

@@ -51,7 +51,9 @@ const char *steps_describe(const struct apply *a, const struct plan_step *step)
     case PLAN_CERTIFY:
         return str_format("Install a new certificate on %s", names);
     case PLAN_REVOKE:
-        return str_format("Install the revocation list and the trusted CAs on %s", names);
+        return str_format("Install the revocation list on %s", names);
+    case PLAN_DISTRUST:
+        return str_format("Withdraw the old CA on %s", names);
     case PLAN_COPY:
         return str_format("Update the files on %s, without starting or restarting anything", names);
     case PLAN_BOOTSTRAP:
@@ -371,13 +373,13 @@ bool steps_take(struct apply *a, const struct plan_step *step)
     const struct plan_machine *m = first_of(a, step);
     switch (step->action) {
     case PLAN_TRUST:
+    case PLAN_DISTRUST:
         return tls_install(a, step->machines, DEPLOYMENT_CA_FILE, DEPLOYMENT_CA_FILE);
     case PLAN_CERTIFY:
         return tls_install(a, step->machines, DEPLOYMENT_KEY_FILE "," DEPLOYMENT_CERT_FILE,
                            DEPLOYMENT_CERT_FILE);
     case PLAN_REVOKE:
-        return tls_install(a, step->machines, DEPLOYMENT_CA_FILE "," DEPLOYMENT_CRL_FILE,
-                           DEPLOYMENT_CRL_FILE);
+        return tls_install(a, step->machines, DEPLOYMENT_CRL_FILE, DEPLOYMENT_CRL_FILE);
     case PLAN_COPY:
         EACH_MACHINE_IN (each, a, step->machines)
             if (!files_install(a, each, deployment_machine_files(&a->deployment), "", false))

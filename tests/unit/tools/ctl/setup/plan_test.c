@@ -8,7 +8,7 @@
 #include <criterion/criterion.h>
 
 static const struct row {
-    const char *machines; /* and the words outage, witness, fenced, stranger and rejoin */
+    const char *machines; /* and the words outage, witness, fenced, [voting-]stranger and rejoin */
     const char *steps;
     const char *obstacle; /* part of it; NULL: none */
 } rows[] = {
@@ -22,9 +22,9 @@ static const struct row {
     { "outage n1:stopped,empty n2:stopped,empty", "", "restore it" },
     { "outage n1:unlisted n4:new", "copy n4", "restore it" },
 
-    /* Without a leader, nothing that serves is restarted, and nothing is revoked. */
+    /* Without a leader, nothing that serves is restarted, and no CA is withdrawn. */
     { "outage n1:cert n2:cert,starting n3:dead", "certify n1 n2", "no leader" },
-    { "outage n1:new-ca,cert,crl,old-ca,settings", "trust n1; certify n1", "no leader" },
+    { "outage n1:new-ca,cert,crl,old-ca,settings", "trust n1; certify n1; revoke n1", "no leader" },
     { "outage n1:stopped n2:starting,settings n3:starting", "wake n1 n2", "no leader" },
     { "outage n1:dead n2:dead", "refused", "none of the machines" },
 
@@ -70,10 +70,11 @@ static const struct row {
     { "witness n1:settings n2", "restart n1", NULL },
 
     /* The old CA goes last. */
-    { "n1:cert,old-ca n2:cert,old-ca", "certify n1 n2; revoke n1 n2", NULL },
-    { "n1:cert,old-ca n2:unlisted n4:new", "certify n1; replace n2 n4; retire n2; revoke n1 n4",
-      NULL },
-    { "stranger n1:cert,old-ca", "certify n1", "has never listed it" },
+    { "n1:cert,old-ca n2:cert,old-ca", "certify n1 n2; distrust n1 n2", NULL },
+    { "n1:cert,old-ca n2:unlisted n4:new",
+      "certify n1; replace n2 n4; retire n2; revoke n1 n4; distrust n1", NULL },
+    { "stranger n1:cert,crl,old-ca", "certify n1; revoke n1; distrust n1", "has never listed it" },
+    { "voting-stranger n1:cert,crl,old-ca", "certify n1; revoke n1", "has never listed it" },
 };
 
 static struct plan_machine machine_parse(const char *traits, const struct plan_machine *previous)
@@ -115,6 +116,7 @@ static void facts_parse(const char *words, struct plan_facts *f)
                               .has_witness = strstr(words, "witness"),
                               .is_fenced = strstr(words, "fenced"),
                               .stranger = strstr(words, "stranger") ? "x" : NULL,
+                              .has_unknown_voter = strstr(words, "voting"),
                               .rejoins = strstr(words, "rejoin") };
     for (const char *word; (word = str_next(&words, ' ')) != NULL;) {
         if (word[1] > '9')
@@ -128,9 +130,9 @@ static void facts_parse(const char *words, struct plan_facts *f)
 
 static const char *steps_format(const struct plan_facts *f, const struct apply_plan *plan)
 {
-    static const char *const actions[] = { "trust",     "certify", "revoke", "copy",
-                                           "bootstrap", "wake",    "start",  "add",
-                                           "replace",   "remove",  "retire", "restart" };
+    static const char *const actions[] = { "trust",     "certify", "revoke", "distrust", "copy",
+                                           "bootstrap", "wake",    "start",  "add",      "replace",
+                                           "remove",    "retire",  "restart" };
     const char *text = plan->is_refused ? "refused" : "";
     for (const struct plan_step *s = plan->steps; s < plan->steps + plan->count; s++) {
         text = str_join(text, "; ", actions[s->action]);
