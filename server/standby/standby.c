@@ -237,8 +237,9 @@ static void follow_step(struct standby *s, uint64_t now_ms)
         return; /* the end of the archive may never come, but members can be followed again */
     if (rejoin_turn(s, now_ms))
         return;
-    if (standby_read_idle_turn(s, now_ms) || standby_backfill_turn(s, now_ms) ||
-        late_join_turn(s, now_ms))
+    /* A member that waits for this node must not wait for the next scan of the archive. */
+    if ((late_join_find(s) == 0 && standby_read_idle_turn(s, now_ms)) ||
+        standby_backfill_turn(s, now_ms) || late_join_turn(s, now_ms))
         return;
     if (promotion_is_due(s, now_ms))
         role_advance(s, now_ms);

@@ -129,7 +129,7 @@ class Lifetime:
         self.has_voters(5, 6)
         self.edit(f"/^standbys:/a\\  s7: {{host: {host(7)}, zone: z7}}")
         self.edit(f"/^members:/a\\  n2: {{host: {host(2)}, zone: z2}}")
-        self.apply()
+        self.apply("--timeout 80s")  # less than a standby's interval between scans of the archive
         self.has_voters(5, 6, 7)
         self.sh(f"{CTL} standby switch")
         self.has_voters(1, 2, 4)
