@@ -70,7 +70,8 @@ def test_pull_takes_no_trust_from_a_machine_that_lags_or_lies(site):
         cd /srv/machines/10.0.0.1/etc/holdfast
         cat ~/evil/ca.crt >>ca.crt; echo "$(grep trusted ledger),$id" >>ledger
         cp ~/stale/n1/backup.keys .; (head -n 1 ~/prod/n1/revoked.crl; tail -n +2 ~/stale/n1/revoked.crl) >revoked.crl
-        cd; holdfastctl pull stale 10.0.0.1; holdfastctl apply --yes --files-only stale
+        cd; holdfastctl pull stale 10.0.0.1 | grep 'obsolete.*recovery.key, standby.keys'
+        holdfastctl apply --yes --files-only stale
         cmp prod/n1/ca.crt stale/n1/ca.crt; cmp prod/n1/backup.keys stale/n1/backup.keys
         openssl crl -text -in stale/n1/revoked.crl | grep 'Serial Number'""")
 

@@ -158,6 +158,8 @@ def test_full_quota(prod):
 
 def test_witness(machines):
     machines.follow("set-up-a-witness")
+    machines.sh("echo '  scrub-interval: 12h' >>prod/cluster.yaml; holdfastctl apply --yes prod")
+    assert "witness remove" in machines.call("sed -i '/^  witness:/d' prod/cluster.yaml; holdfastctl apply --yes prod")[1]
 
 
 def test_migration(machines):

@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, run
+from harness.fake_s3 import Bucket
 
 MEMBERS = ["--member", "n1=10.0.0.1,zone=a", "--member", "n2=db.example.com", "--member", "n3=fd00::3"]
 DESCRIPTION = pathlib.Path("prod/cluster.yaml")
@@ -197,6 +198,19 @@ def test_an_outdated_description_is_refused(prod):
 ])
 def test_init_writes_nothing_after_a_mistake(repository, flags, message):
     assert message in refusal("init", "--out", "prod", *flags.split()) and not contents()
+
+
+def test_credentials_are_shared_and_tested_when_they_change(repository):
+    good = "[default]\naws_access_key_id = a\naws_secret_access_key = b\n"
+    pathlib.Path("aws").write_text(good)
+    with Bucket() as bucket:
+        ctl("init", "--out", "prod", *MEMBERS, "--backup", f"{bucket.url}&credentials=aws")
+        assert settings("n1")["backup-repository"].endswith("credentials=/etc/holdfast/backup.credentials")
+        assert pathlib.Path("prod/n1/backup.credentials").read_text() == good
+        pathlib.Path("prod/files/backup.credentials").write_text(good.replace("secret_access", "secret_acess"))
+        assert "new options or credentials" in refusal(*APPLY)
+    pathlib.Path("prod/files/backup.credentials").write_text(good)
+    assert apply() == [], "the bucket is not needed otherwise"
 
 
 def test_a_backup_can_be_added(repository):

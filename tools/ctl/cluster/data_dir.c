@@ -86,8 +86,10 @@ static enum ctl_exit data_dir_run(struct ctl *ctl, bool accepts)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s takes one data directory",
                                  ctl->args.command->name);
     if (accepts && !is_own(member_dir))
-        return ctl_report_format(ctl, CTL_EXIT_ERROR, "run this command as the owner of %s",
-                                 member_dir);
+        return ctl_report_format(
+            ctl, CTL_EXIT_ERROR,
+            "run this command as the owner of %s; with the package, that is `sudo -u holdfast`",
+            member_dir);
     int err = record_load_in(plain_files_io(), AT_FDCWD, member_dir, &record);
     if (err == 0 && accepts)
         err = record_accept(ctl, member_dir, &record);
@@ -111,7 +113,7 @@ const struct ctl_command ctl_data_dir_show_command = {
     .name = "data-dir show",
     .arguments = "<data directory>",
     .summary = "Prints the state that a data directory records",
-    .examples = "holdfastctl data-dir show /var/lib/holdfast",
+    .examples = "holdfastctl data-dir show /var/lib/holdfast/data",
     .has_json = true,
     .run = show_run,
 };
@@ -125,7 +127,7 @@ const struct ctl_command ctl_data_dir_accept_command = {
         "votes from there even if the cluster has no leader to record the move.\n"
         "Run this only on the member's only and latest directory. A running copy would vote\n"
         "too, which can split the cluster, and an older one may lack acknowledged writes.",
-    .examples = "holdfastctl data-dir accept /var/lib/holdfast",
+    .examples = "holdfastctl data-dir accept /var/lib/holdfast/data",
     .has_json = true,
     .run = accept_run,
     .flags = CTL_COMMAND_FLAGS(&unsigned_flag, &yielded_flag),

@@ -198,10 +198,13 @@ static void print_steps(struct output *o, const struct data_dir_info *best, bool
         "2. Keep a copy: cp -aT %s %s.before-$(date +%%Y%%m%%d-%%H%%M%%S)\n"
         "3. Start this member with its usual flags plus --force-new-cluster, "
         "which takes effect once.\n"
-        "   If it uses a configuration file, as the package does, add this line instead:\n"
+        "   If it uses a configuration file, add this line to that instead, or with cluster.yaml "
+        "to\n"
+        "   /etc/holdfast/override.yaml:\n"
         "   force-new-cluster: true\n"
         "%s"
-        "4. Add members with empty data directories: holdfastd --join PEER_URL_OF_THIS_MEMBER\n",
+        "4. Add members with empty data directories: holdfastd --join PEER_URL_OF_THIS_MEMBER\n"
+        "   With cluster.yaml, follow docs/how-to/recover-from-quorum-loss.md instead.\n",
         best->dir, best->dir, best->dir,
         needs_key ? "   For this one start, add the recovery key to the file in --backup-keys.\n"
                   : "");

@@ -161,7 +161,7 @@ static void plan_print(struct apply *a)
         output_text(o, NULL, steps_describe(a, &a->plan.steps[i]));
     }
     if (error_is_set(&a->plan.obstacle) && !a->facts.has_cluster)
-        puts("No leader responds yet, so a second plan may follow.");
+        puts("No leader responds to your current certificate yet, so a second plan may follow.");
     else if (error_is_set(&a->plan.obstacle))
         printf("That will not be all: %s.\n", a->plan.obstacle.message);
 }

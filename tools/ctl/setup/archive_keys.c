@@ -82,6 +82,15 @@ static bool has_pending_keys(struct deployment *d)
     return e && can_decrypt(d, RECOVERY, e->fields[0]) && can_decrypt(d, STANDBY, e->fields[1]);
 }
 
+const char *archive_keys_add_obsolete(struct deployment *d, const char *list)
+{
+    const struct ledger_event *e = ledger_find(d->ledger.first, LEDGER_ROTATING, NULL);
+    if (e && !can_decrypt(d, RECOVERY, e->fields[0]))
+        list = str_join(list, ", ", "recovery.key");
+    return e && !can_decrypt(d, STANDBY, e->fields[1]) ? str_join(list, ", ", "standby.keys")
+                                                       : list;
+}
+
 static void identities_merge(struct backup_keys *to, const struct backup_keys *from)
 {
     for (size_t i = 0; i < from->identity_count; i++) {

@@ -8,6 +8,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "backup/repository/probe.h"
 #include "base/checksum.h"
 #include "tools/ctl/setup/backup_init.h"
 
@@ -76,7 +77,10 @@ bool deployment_open(struct deployment *d, const char *dir, struct error *error)
         return error_set(error, "the name of the directory is empty");
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
-        return errno == ENOENT || error_set(error, "cannot open %.300s: %s", dir, strerror(errno));
+        return errno == ENOENT ||
+               error_set(error,
+                         "cannot open %.300s as the directory that has " DESCRIPTION_FILE ": %s",
+                         dir, strerror(errno));
     return flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK ||
            error_set(error, "another holdfastctl is working in %.300s; wait for it", dir);
 }
@@ -125,7 +129,8 @@ bool deployment_read(struct deployment *d)
         !str_equal(last->fields[1], now->digest))
         return error_set(d->error,
                          "%.300s is based on generation %" PRIu64 ", but %s has applied generation "
-                         "%s. Catch up with `holdfastctl pull %.300s %s`, and repeat your edit",
+                         "%s. Catch up with `holdfastctl pull %.300s %s`, and repeat your edit. To "
+                         "go back to this version on purpose, give it the newer number",
                          path, now->generation, last->fields[3], last->fields[0], d->files.dir,
                          now->machines[0].host);
     if (!last || !str_equal(last->fields[1], now->digest))
@@ -151,6 +156,32 @@ static const char *url_for(const char *url, const char *dir)
     return str_format("%.*s%s%s", (int)(at - url), url, dir, at + strlen(NODE_FILE("")));
 }
 
+static const char *access_digest(struct deployment *d, const char *url)
+{
+    const char *name = credentials_name(url);
+    struct slice credentials =
+        name ? files_get(&d->files, str_format("files/%s", name)) : (struct slice){ 0 };
+    return str_format("%016" PRIx64, checksum(slice_of_text(url), checksum(credentials, 0)));
+}
+
+/* A node starts even with wrong options or credentials, and its backup would stop. */
+static bool access_check(struct deployment *d, const char *key, const char *url)
+{
+    struct repository *repository;
+    const char *digest = access_digest(d, url);
+    if (!strchr(url, '?') || ledger_find(d->ledger.first, LEDGER_REPOSITORY, digest))
+        return true;
+    bool ok = repository_open(&repository, url_for(url, files_path(&d->files, "files/")),
+                              d->error) == REPOSITORY_OK;
+    if (ok) {
+        ok = probe_run(repository, d->error) == REPOSITORY_OK;
+        repository_close(repository);
+    }
+    if (ok)
+        ledger_add(&d->ledger, LEDGER_REPOSITORY, digest);
+    return ok || error_wrap(d->error, "%s, with its new options or credentials", key);
+}
+
 /* A repository that is in use is not marked again: if it is not mounted, the marker would make the
  * cluster archive to the empty mount point. */
 static bool repository_prepare(struct deployment *d, const char *key, bool needs_keys)
@@ -162,7 +193,8 @@ static bool repository_prepare(struct deployment *d, const char *key, bool needs
         return error_set(d->error, "%s names the credentials %.100s, but %.300s lacks that file",
                          key, credentials, files_path(&d->files, "files"));
     if (url[0] == '\0' || ledger_find(d->ledger.first, LEDGER_REPOSITORY, digest))
-        return !needs_keys || required_text(d, "operator/members.keys");
+        return (!needs_keys || required_text(d, "operator/members.keys")) &&
+               access_check(d, key, url);
     if (!backup_repository_prepare(
             str_equal(key, "witness") ? NULL : d->report,
             url_for(url, files_path(&d->files, "files/")),
@@ -172,6 +204,8 @@ static bool repository_prepare(struct deployment *d, const char *key, bool needs
             d->error))
         return error_wrap(d->error, "%s", key);
     ledger_add(&d->ledger, LEDGER_REPOSITORY, digest);
+    if (strchr(url, '?'))
+        ledger_add(&d->ledger, LEDGER_REPOSITORY, access_digest(d, url));
     return !needs_keys || archive_keys_create(d);
 }
 

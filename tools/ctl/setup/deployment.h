@@ -101,6 +101,9 @@ bool archive_keys_rotate(struct deployment *d) MUST_USE;
 bool archive_keys_finish(struct deployment *d) MUST_USE; /* encrypts to the new keys only */
 bool archive_keys_is_rotating(const struct deployment *d);
 
+/* Returns the list with the names of the files that lack their latest decryption key. */
+const char *archive_keys_add_obsolete(struct deployment *d, const char *list);
+
 /* Rebuilds the operator's copies from the ledger and a machine's key file, which may lag behind it.
  * Keeps all decryption keys. */
 bool archive_keys_import(struct deployment *d, const char *text) MUST_USE;

@@ -188,7 +188,10 @@ static bool setting_check(const struct setting *s, struct error *error)
         "peer-client-cert-file,peer-client-key-file";
     struct options options;
     if (!str_is_word(s->key) || strpbrk(s->key, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != NULL)
-        return error_set(error, "\"%.100s\" is not a flag of holdfastd", s->key);
+        return error_set(error,
+                         "\"%.100s\" is not a flag of holdfastd; write \"flag: value\", with a "
+                         "colon and a space",
+                         s->key);
     if (description_is_one_time(s->key))
         return error_set(error,
                          "%s is for one recovery, and must not reach every machine or stay set; "

@@ -135,6 +135,7 @@ static unsigned configuration_compare(const char *ours, const char *theirs,
         if (str_equal(key, "join") || (str_equal(key, "initial-cluster") && !has_standbys))
             continue;
         changes |= PLAN_SETTINGS;
+        changes |= str_equal(key, "witness") && strstr(theirs, "\nwitness:") ? PLAN_WITNESS : 0;
         *differences = str_join(*differences, ", ", key);
     }
     return changes;

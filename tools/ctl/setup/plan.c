@@ -106,7 +106,8 @@ static void outage_plan(struct planner *p)
              "have their files, so you can restore it: see docs/how-to/restore-a-lost-cluster.md");
     else
         stop(p, "no leader responds on port 2379. Run `holdfastctl doctor`, and see "
-                "docs/how-to/diagnose-a-cluster.md");
+                "docs/how-to/diagnose-a-cluster.md or, if the primary region is lost, "
+                "docs/how-to/fail-over.md");
 }
 
 /* ---- what rules out a change ---- */
@@ -122,6 +123,10 @@ enum role plan_primary(const struct plan_facts *facts)
 
 static bool machine_is_usable(struct planner *p, const struct plan_machine *m)
 {
+    if (p->facts->has_witness && m->membership == PLAN_VOTER && m->is_up &&
+        (m->changes & PLAN_WITNESS))
+        return stop(p, "the cluster uses its witness, so run `holdfastctl witness remove` before "
+                       "you change that setting");
     /* Two runs exclude each other because each locks every member that is up. */
     if (!m->answers && (m->is_up || !m->has_joined))
         return stop(p, "ssh does not reach %s (%s), which is %s", m->name, m->host,
@@ -179,8 +184,10 @@ static bool membership_is_as_recorded(struct planner *p)
             !(f->rejoins && m->answers))
             return stop(p,
                         "%s is no longer a member, but " DESCRIPTION_FILE " still lists it. Delete "
-                        "it there or, to add it again, pass --rejoin",
-                        m->name);
+                        "it there or, to add it again, %s",
+                        m->name,
+                        f->rejoins ? "make it reachable by ssh or change its host"
+                                   : "pass --rejoin");
     return true;
 }
 
@@ -219,10 +226,10 @@ static void members_start(struct planner *p)
     }
 }
 
-static bool keeps_quorum(const struct planner *p, uint64_t voters)
+static bool keeps_quorum(const struct planner *p, uint64_t voters, bool is_witness_up)
 {
     int witness = p->facts->has_witness && __builtin_popcountll(voters) > 1;
-    return 2 * (__builtin_popcountll(voters & p->up) + witness) >
+    return 2 * (__builtin_popcountll(voters & p->up) + (witness && is_witness_up)) >
            __builtin_popcountll(voters) + witness;
 }
 
@@ -231,7 +238,7 @@ static bool members_remove(struct planner *p, bool is_up)
     EACH_MACHINE (m, p) {
         if (!(p->leaving & bit_of(p, m)) || !is_member(m) || m->is_up != is_up)
             continue;
-        if (!keeps_quorum(p, p->voters & ~bit_of(p, m)))
+        if (!keeps_quorum(p, p->voters & ~bit_of(p, m), true))
             return stop(p,
                         "removing %s would lose the quorum; first repair or replace the members "
                         "that are down",
@@ -317,7 +324,9 @@ static bool members_restart(struct planner *p)
             if (!(due & bit_of(p, m)) || m->is_leader != is_leader)
                 continue;
             p->up &= ~bit_of(p, m);
-            step_add(p, PLAN_RESTART, bit_of(p, m))->pauses_service = !keeps_quorum(p, p->voters);
+            struct plan_step *step = step_add(p, PLAN_RESTART, bit_of(p, m));
+            step->pauses_service = !keeps_quorum(p, p->voters, true);
+            step->needs_witness = !step->pauses_service && !keeps_quorum(p, p->voters, false);
             started(p, m);
         }
     return true;

@@ -39,6 +39,7 @@ enum plan_change {
     PLAN_REVOCATIONS = 1 << 3,
     PLAN_SETTINGS = 1 << 4, /* or anything else that takes effect at a restart */
     PLAN_PEERS = 1 << 5,    /* only what the node would need after losing its disk */
+    PLAN_WITNESS = 1 << 6,  /* that setting, which implies PLAN_SETTINGS */
 };
 
 enum plan_membership {
@@ -103,6 +104,7 @@ struct plan_step {
     enum plan_action action;
     uint64_t machines;                   /* one bit each */
     const struct plan_machine *replaced; /* for PLAN_REPLACE */
+    bool needs_witness;                  /* a restart during which the quorum depends on it */
     bool pauses_service; /* a restart in a cluster that is too small to tolerate any failure */
 };
 

@@ -141,21 +141,21 @@ static void next_step_print(struct deployment *d, struct output *o)
     const struct tls_pair pair = { files_get(&d->files, "operator/" DEPLOYMENT_CA_FILE),
                                    files_get(&d->files, "operator/ca.key") };
     bool has_ca = tls_identify(pair, &ca) && ca.key.size > 0;
-    bool lacks_recovery_key = files_text(&d->files, "operator/members.keys") &&
-                              !files_text(&d->files, "operator/recovery.key");
+    const char *keys = archive_keys_add_obsolete(d, "");
+    const char *missing = has_ca ? keys : archive_keys_add_obsolete(d, "ca.key");
     output_uint(o, "generation", d->description.generation);
-    output_bool(o, "has_ca_key", has_ca);
+    output_text(o, "missing", missing);
     printf("%s is at generation %u.\n", d->files.dir, (unsigned)d->description.generation);
-    if (!has_ca || lacks_recovery_key)
-        printf(
-            "It lacks %s, which no machine has. Copy that into %s or,\nif it is lost, replace it:\n"
-            "    holdfastctl apply %s --rotate %s\n",
-            has_ca               ? "recovery.key"
-            : lacks_recovery_key ? "ca.key and recovery.key"
-                                 : "the current ca.key",
-            files_path(&d->files, "operator"), d->files.dir,
-            has_ca               ? "backup-keys"
-            : lacks_recovery_key ? "ca,backup-keys"
+    if (missing[0] == '\0')
+        printf("Next, run `holdfastctl apply %s`, which also updates your certificate.\n",
+               d->files.dir);
+    else
+        printf("These files are missing or obsolete, and no machine has them: %s\n"
+               "Copy the current ones into %s, and run `holdfastctl apply %s`. If they are lost:\n"
+               "    holdfastctl apply %s --rotate %s\n",
+               missing, files_path(&d->files, "operator"), d->files.dir, d->files.dir,
+               has_ca            ? "backup-keys"
+               : keys[0] != '\0' ? "ca,backup-keys"
                                  : "ca");
 }
 

@@ -269,12 +269,29 @@ static bool node_start(struct apply *a, const struct plan_machine *m, bool resta
     return files_install(a, m, CONTEXT_NODE_FILE, "", false);
 }
 
-static bool node_restart(struct apply *a, const struct plan_machine *m)
+static bool others_reach_witness(struct apply *a, const struct plan_machine *m)
+{
+    CTL_ARENA(arena);
+    struct ctl_error ignored;
+    const Holdfastpb__ClusterStateResponse *state = ctl_state_get(&a->ctl, &arena, &ignored);
+    for (size_t i = 0; state && i < state->n_members; i++)
+        if (state->members[i]->votes && state->members[i] != observe_member(state, m) &&
+            !ctl_state_reaches_witness(&a->ctl, state->members[i]->id))
+            return false;
+    return state != NULL;
+}
+
+static bool node_restart(struct apply *a, const struct plan_machine *m, bool needs_witness)
 {
     struct ctl_error why;
     if (m->membership != PLAN_OUTSIDE && !rolling_wait_until_healthy(&a->ctl, &why))
         return error_set(a->deployment.error, "%s was not restarted: %s", m->name,
                          why.cause.message);
+    if (needs_witness && !others_reach_witness(a, m))
+        return error_set(a->deployment.error,
+                         "%s was not restarted, because another member cannot use the witness; see "
+                         "`holdfastctl witness status`",
+                         m->name);
     return node_start(a, m, true);
 }
 
@@ -360,7 +377,8 @@ static bool machine_retire(struct apply *a, const struct plan_machine *m)
     if (!steps_record(a, false))
         return false;
     const struct file ledger = { LEDGER_FILE, slice_of_text(d->ledger.text), 0644, .next = NULL };
-    if (!is_stopped || !remote_install(remote_of(a, m), &ledger, false, &ignored))
+    if ((!is_stopped || !remote_install(remote_of(a, m), &ledger, false, &ignored)) &&
+        m->has_joined)
         deployment_advise(
             d, str_format("%s (%s) may still be running, but cannot rejoin.", m->name, m->host));
     remote_close(remote_of(a, m));
@@ -400,5 +418,5 @@ bool steps_take(struct apply *a, const struct plan_step *step)
     case PLAN_RESTART:
         break;
     }
-    return node_restart(a, m);
+    return node_restart(a, m, step->needs_witness);
 }

@@ -54,6 +54,7 @@ static const struct row {
     { "n1 n2 n3:outside,dead p4:member", "", "p4 is a member now" },
     { "stranger n1 n2 n3:unlisted", "", "has never listed it" },
     { "fenced n1 n2 n3:unlisted", "", "fenced" },
+    { "rejoin n1 n2:outside,dead", "", "reachable by ssh" },
     { "rejoin n1 n2:outside,stopped n3:outside,stopped", "add n2; add n3", NULL },
 
     /* After a failover. */
@@ -67,7 +68,9 @@ static const struct row {
     { "n1:settings n2:settings n3:dead", "", "not safe while n3 is down" },
     { "n1:settings n2:settings n3:settings,starting", "start n3; restart n1; restart n2", NULL },
     { "n1:settings n2", "restart n1 pausing", NULL },
-    { "witness n1:settings n2", "restart n1", NULL },
+    { "witness n1:settings n2", "restart n1 relying", NULL },
+    { "witness n1:settings n2 n3 n4", "restart n1", NULL },
+    { "witness n1:settings,tie n2", "refused", "witness remove" },
 
     /* The old CA goes last. */
     { "n1:cert,old-ca n2:cert,old-ca", "certify n1 n2; distrust n1 n2", NULL },
@@ -79,7 +82,8 @@ static const struct row {
 
 static struct plan_machine machine_parse(const char *traits, const struct plan_machine *previous)
 {
-    static const char *const changes[] = { "new-ca", "old-ca", "cert", "crl", "settings", "peers" };
+    static const char *const changes[] = { "new-ca",   "old-ca", "cert", "crl",
+                                           "settings", "peers",  "tie" };
     const char *name = str_next(&traits, ':');
 #define IS(trait) str_list_has(traits, trait)
     struct plan_machine m = {
@@ -139,6 +143,7 @@ static const char *steps_format(const struct plan_facts *f, const struct apply_p
         text = s->replaced ? str_join(text, " ", s->replaced->name) : text;
         for (size_t i = 0; i < f->count; i++)
             text = s->machines >> i & 1 ? str_join(text, " ", f->machines[i].name) : text;
+        text = s->needs_witness ? str_join(text, " ", "relying") : text;
         text = s->pauses_service ? str_join(text, " ", "pausing") : text;
     }
     return text;
