@@ -552,21 +552,20 @@ static void seed_snapshot(fuzz_seed_fn *add, void *owner)
 static void seed_rpcs(fuzz_seed_fn *add, void *owner)
 {
     struct slice bytes = slice_of_text("a");
-    struct peer_join_query query = { "n",
-                                     "z",
-                                     1,
-                                     { "http://a:1" },
-                                     PEER_JOIN_SPARE,
-                                     0,
-                                     { .hash_count = 2 },
-                                     { 9, 2 },
-                                     7,
-                                     "http://a:1",
-                                     false,
-                                     2,
-                                     { .generation = 1 },
-                                     true,
-                                     NULL };
+    struct peer_join_query query = { .name = "n",
+                                     .zone = "z",
+                                     .peer_url_count = 1,
+                                     .peer_urls = { "http://a:1" },
+                                     .kind = PEER_JOIN_SPARE,
+                                     .point = { .hash_count = 2 },
+                                     .history = { 9, 2 },
+                                     .group_hash = 7,
+                                     .recipient_url = "http://a:1",
+                                     .added_ms = 1,
+                                     .moving_id = 2,
+                                     .moving_disk = { .generation = 1 },
+                                     .has_moved = true,
+                                     .is_sole_copy = true };
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     Holdfastpb__RpcRequest request = { PB_OF(rpc_request), .id = 1 };
     Holdfastpb__RpcResponse response = { PB_OF(rpc_response), .id = 1, .error = pb_string("error"),
