@@ -45,15 +45,34 @@ static const struct ctl_printer printer = {
     .formats = { [CTL_SIMPLE] = show_text, [CTL_JSON] = show_json },
 };
 
-static enum ctl_exit examine(const struct ctl *ctl, struct survey *survey, uint64_t settle_ms)
+/* The checks of speed cover the last minutes, and neither waiting nor repeating a change helps. */
+static bool has_failed_change(const struct health *h)
 {
-    enum { POLL_MS = 500 };
+    for (const struct health_finding *f = h->findings; f < h->findings + h->finding_count; f++)
+        if (f->status == HEALTH_FAILED && strcmp(f->check, "disk-latency") != 0 &&
+            strcmp(f->check, "performance") != 0)
+            return true;
+    return false;
+}
+
+static enum ctl_exit examine_change(const struct ctl *ctl, struct survey *survey)
+{
+    enum { POLL_MS = 500, SETTLE_MS = 20000 };
     struct ctl_error error;
-    uint64_t end_ms = clock_now_ms() + settle_ms;
+    uint64_t end_ms = clock_now_ms() + SETTLE_MS;
     const struct health *h;
-    while ((!(h = survey_read(survey, &error)) || h->status == HEALTH_FAILED) &&
-           clock_now_ms() < end_ms)
+    while ((!(h = survey_read(survey, &error)) || has_failed_change(h)) && clock_now_ms() < end_ms)
         clock_sleep_ms(POLL_MS);
+    if (!h)
+        return ctl_report(ctl, &error);
+    doctor_print_text(ctl->out, h);
+    return has_failed_change(h) ? CTL_EXIT_ERROR : CTL_EXIT_SUCCESS;
+}
+
+static enum ctl_exit examine(const struct ctl *ctl, struct survey *survey)
+{
+    struct ctl_error error;
+    const struct health *h = survey_read(survey, &error);
     if (!h)
         return ctl_report(ctl, &error);
     ctl_show(ctl, &printer, h);
@@ -64,22 +83,28 @@ static enum ctl_exit examine(const struct ctl *ctl, struct survey *survey, uint6
     return h->status == HEALTH_UNKNOWN ? CTL_EXIT_BAD_CONNECTION : CTL_EXIT_SUCCESS;
 }
 
-enum ctl_exit doctor_examine(const struct ctl *ctl, uint64_t settle_ms)
+static enum ctl_exit survey_run(const struct ctl *ctl,
+                                enum ctl_exit (*assess)(const struct ctl *, struct survey *))
 {
     struct backup_keys keys = { 0 };
     struct error ignored; /* the recovery key may be kept offline */
     bool has_keys = keys_read(&keys, ctl_flag_text(&ctl->args, &source_keys_flag), &ignored);
     struct survey *survey = survey_open(
         ctl, &(struct survey_options){ .probes_witness = true, .keys = has_keys ? &keys : NULL });
-    enum ctl_exit code = examine(ctl, survey, settle_ms);
+    enum ctl_exit code = assess(ctl, survey);
     survey_close(survey);
     explicit_bzero(&keys, sizeof keys);
     return code;
 }
 
+bool doctor_check_change(const struct ctl *ctl)
+{
+    return survey_run(ctl, examine_change) == CTL_EXIT_SUCCESS;
+}
+
 static enum ctl_exit doctor_run(struct ctl *ctl)
 {
-    return doctor_examine(ctl, 0);
+    return survey_run(ctl, examine);
 }
 
 const struct ctl_command ctl_doctor_command = {

@@ -6,8 +6,8 @@
 
 #include "tools/ctl/cli/run.h"
 
-/* Prints the findings, and returns doctor's exit code. A cluster that has just been changed gets up
- * to settle_ms to stop failing a check. */
-enum ctl_exit doctor_examine(const struct ctl *ctl, uint64_t settle_ms);
+/* Gives a cluster that has just been changed some time to settle, and prints the findings. Returns
+ * false if no node responds, or if a check has failed that is not about speed. */
+bool doctor_check_change(const struct ctl *ctl) MUST_USE;
 
 #endif

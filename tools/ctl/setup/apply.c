@@ -33,10 +33,7 @@ static const struct flag timeout_flag =
     FLAG("timeout", FLAG_DURATION, "5m", "how long to wait for a node to start and catch up",
          .max = CTL_TIMEOUT_MS_MAX);
 
-enum {
-    ROUNDS_MAX = 4, /* one to regain contact, one to change, one to check, and one to spare */
-    SETTLE_MS = 20000,
-};
+enum { ROUNDS_MAX = 4 }; /* one to regain contact, one to change, one to check, and a spare */
 
 static const char *flag_of(const struct apply *a, const struct flag *flag)
 {
@@ -251,7 +248,6 @@ static void context_use(struct apply *a)
     ctl_flag_default(args, &source_keys_flag, files_path(&d->files, "operator/recovery.key"));
 }
 
-/* An idle node that has just restarted cannot be checked in full, which is no failure. */
 static bool cluster_examine(struct apply *a)
 {
     const char *standbys = "";
@@ -259,9 +255,8 @@ static bool cluster_examine(struct apply *a)
         if (a->facts.machines[i].role != a->plan.primary && a->facts.machines[i].role != ROLE_SPARE)
             standbys = str_join(standbys, ",", str_of(a->client_urls[i]));
     ctl_flag_default(&a->ctl.args, &ctl_standby_endpoints_flag, standbys);
-    a->ctl.format = CTL_SIMPLE;
     putchar('\n');
-    return doctor_examine(&a->ctl, SETTLE_MS) != CTL_EXIT_ERROR ||
+    return doctor_check_change(&a->ctl) ||
            error_set(a->deployment.error,
                      "the cluster matches its description, but fails a check above");
 }
