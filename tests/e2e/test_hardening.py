@@ -102,7 +102,7 @@ def test_a_first_cluster_with_certificates(tmp_path):
     members = [f"n{i}=127.0.0.1" for i in (1, 2, 3)]
     run([HOLDFASTCTL, "certs", certs, *members, "root"])
     run([HOLDFASTCTL, "certs", certs, "later"])
-    many = ",".join(f"10.0.0.{i}" for i in range(40))
+    many = ",".join(f"host-{i}.example.com" for i in range(400))
     assert run([HOLDFASTCTL, "certs", certs, f"n9={many}"], check=False).returncode != 0
     with Cluster(size=3, node_class=SafeNode) as cluster:
         for node in cluster.nodes:

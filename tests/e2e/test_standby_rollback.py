@@ -398,7 +398,10 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site, tmp_path):
     holdfastctl(member.endpoint, "put", "--command-timeout=1s", "key", "uncommitted", check=False)
     member.kill()
     control(site.standby, "standby", "promote")
-    site.standby.wait_for("base backup complete").kill()
+    site.standby.wait_for("base backup complete")
+    [successor] = timelines(site) - {first}
+    wait_until(lambda: layout.heartbeats(site.root, successor.name), "no heartbeat, for which a demotion waits")
+    site.standby.kill()
     member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
     member.start().wait_for("restarting as a standby").kill()
     assert "uncommitted" not in ctl("history", "key", "--repository", site.url, "--keys", site.keys, "--values",
@@ -407,7 +410,7 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site, tmp_path):
                                          "--uncommitted", check=False)
 
     # The attacker hides the successor, and passes the tail off as each of the next segments.
-    hide((timelines(site) - {first}).pop(), tmp_path)
+    hide(successor, tmp_path)
     [tail] = layout.numbered(site.root, "tail", first.name)
     last = layout.number_of(site.segments()[-1])
     for index in range(last + 1, last + 10):
