@@ -25,7 +25,7 @@
  *
  * If there is no quorum without that voter, no leader can take step 1. Only the operator can then
  * rule out a copy, with `data-dir accept`, after which the member *claims* its new URL:
- *   1. It saves the next generation by itself, and announces that and the URL in its Hello.
+ *   1. It saves the next generation without a leader, and announces that and the URL in its Hello.
  *   2. Its peers dial it there (node_config_follow_move), and elect a leader with its vote.
  *   3. The leader commits MEMBER_MOVE with that generation, which shuts out the earlier ones. The
  *      member remains a voter, since the quorum depends on it.

@@ -1,70 +1,59 @@
 """`holdfastctl apply` and `pull` on simulated machines. tests/unit/tools/ctl/setup has the plans, test_init.py the
 files, and test_guides.py the usual procedures."""
 
-import pytest
-
 from harness.cluster import wait_until
-from harness.deployment import Deployment, is_supported
 from harness.lifetime import Lifetime
 
 APPLY = "holdfastctl apply --yes prod"
 HOSTS = [f"10.0.0.{i}" for i in (1, 2, 3)]
 
 
-@pytest.fixture
-def site():
-    if not is_supported():
-        pytest.skip("needs network namespaces")
-    with Deployment() as deployment:
-        yield deployment
-
-
-def create(site, count, settings="", backup="none"):
+def create(machines, count, settings="", backup="none"):
     members = " ".join(f"--member n{i}=10.0.0.{i},zone=z{i}" for i in range(1, count + 1))
-    site.sh(f"""holdfastctl init {members} --client app --backup {backup} --out prod
+    machines.sh(f"""holdfastctl init {members} --client app --backup {backup} --out prod
         mkdir .config prod/files; ln -s ~/prod/operator .config/holdfast; openssl rand -hex 32 >prod/files/key
         printf '{settings}' >>prod/cluster.yaml; {APPLY}; holdfastctl put greeting hello""")
 
 
-def refusal(site, script):
-    code, output = site.call(script)
+def refusal(machines, script):
+    code, output = machines.call(script)
     assert code != 0, output
     return output
 
 
-def test_the_life_of_a_cluster(site):
-    Lifetime(site).run()
+def test_the_life_of_a_cluster(machines):
+    Lifetime(machines).run()
 
 
-def test_a_second_operator(site):
-    create(site, 1)
-    site.sh("ssh 10.0.0.1 stat -c %a /run/holdfast-apply.lock", "600")
-    site.sh("cp -r prod other; cp -r prod/app leaked; mkfifo answer")
-    site.sh("""holdfastctl apply prod --revoke app <>answer >asked 2>&1 &
-        until grep -qs Proceed asked; do sleep 0.1; done""")
-    assert "locked by another run" in refusal(site, "holdfastctl apply --yes other")
-    site.sh("echo y >answer; until grep -q 'Give app' asked; do sleep 0.1; done")
-    site.sh("echo '  scrub-interval: 1h' >>other/cluster.yaml")
-    assert "holdfastctl pull other 10.0.0.1" in refusal(site, "holdfastctl apply --yes other")
-    site.sh("holdfastctl pull other 10.0.0.1; grep scrub other/before-pull/cluster.yaml; holdfastctl apply --yes other")
-    assert "revoked" in refusal(site, "holdfastctl --context leaked --dial-timeout 5s --command-timeout 5s get a")
+def test_a_second_operator(machines):
+    create(machines, 1)
+    machines.sh("ssh 10.0.0.1 stat -c %a /run/holdfast-apply.lock", "600")
+    machines.sh("cp -r prod other; cp -r prod/app leaked; mkfifo answer")
+    machines.sh("holdfastctl apply prod --revoke app <>answer >asked 2>&1 &")
+    wait_until(lambda: "Proceed" in machines.call("cat asked")[1], "apply does not ask")
+    assert "locked by another run" in refusal(machines, "holdfastctl apply --yes other")
+    machines.sh("echo y >answer; flock prod grep 'Give app' asked")  # apply locks its directory until it exits
+    machines.sh("echo '  scrub-interval: 1h' >>other/cluster.yaml")
+    assert "holdfastctl pull other 10.0.0.1" in refusal(machines, "holdfastctl apply --yes other")
+    machines.sh("holdfastctl pull other 10.0.0.1; grep scrub other/before-pull/cluster.yaml; holdfastctl apply --yes other")
+    assert "revoked" in refusal(machines, "holdfastctl --context leaked --dial-timeout 5s --command-timeout 5s get a")
 
 
-def test_diverged_copies_are_merged(site):
+def test_diverged_copies_are_merged(machines):
     """Each operator has reached only some of the machines."""
-    create(site, 1)
-    site.sh(f"""cp -r prod other; cp prod/app/client.crt app.crt; cp prod/operator/root.crt root.crt
+    create(machines, 1)
+    machines.sh(f"""cp -r prod other; cp prod/app/client.crt app.crt; cp prod/operator/root.crt root.crt
         holdfastctl apply --yes --files-only other --revoke app
         {APPLY} --revoke root
         holdfastctl pull other 10.0.0.1; holdfastctl apply --yes other
         holdfastctl pull prod 10.0.0.1; {APPLY}""")
-    listed = site.sh("ssh 10.0.0.1 openssl crl -text -in /etc/holdfast/revoked.crl")
-    assert all(site.sh(f"openssl x509 -in {name}.crt -noout -serial").split("=")[1] in listed for name in ("app", "root"))
+    listed = machines.sh("ssh 10.0.0.1 openssl crl -text -in /etc/holdfast/revoked.crl")
+    assert all(machines.sh(f"openssl x509 -in {name}.crt -noout -serial").split("=")[1] in listed for name in ("app", "root"))
 
 
-def test_pull_takes_no_trust_from_a_machine_that_lags_or_lies(site):
-    create(site, 1, backup="file:///srv/backup/prod")
-    site.sh(f"""cp -r prod stale; {APPLY} --revoke app --rotate backup-keys; {APPLY} --finish backup-keys
+def test_pull_takes_no_trust_from_a_machine_that_lags_or_lies(machines):
+    create(machines, 1, backup="file:///srv/backup/prod")
+    machines.sh(f"""cp -r prod stale; {APPLY} --revoke app --rotate backup-keys; {APPLY} --finish backup-keys
         holdfastctl certs evil x
         id=$(openssl x509 -in evil/ca.crt -noout -ext subjectKeyIdentifier | tail -n 1 | tr -d ' :')
         cd /srv/machines/10.0.0.1/etc/holdfast
@@ -76,9 +65,9 @@ def test_pull_takes_no_trust_from_a_machine_that_lags_or_lies(site):
         openssl crl -text -in stale/n1/revoked.crl | grep 'Serial Number'""")
 
 
-def test_data_is_not_put_at_risk(site):
-    create(site, 1, "  encryption-key: file:/etc/holdfast/key\\n")
-    site.sh("cp -r prod good")
+def test_data_is_not_put_at_risk(machines):
+    create(machines, 1, "  encryption-key: file:/etc/holdfast/key\\n")
+    machines.sh("cp -r prod good")
     for mistake, message in [
         ("openssl rand -hex 32 >prod/files/key", "lacks a key that the data on n1 may still need"),
         ("sed -i /encryption-key/d prod/cluster.yaml", "the data on n1 is encrypted"),
@@ -86,35 +75,35 @@ def test_data_is_not_put_at_risk(site):
         ("rm -r prod; holdfastctl init --member n1=10.0.0.1 --backup none --out prod", "files of another cluster"),
         ("ssh 10.0.0.1 'echo force-new-cluster: true >/etc/holdfast/override.yaml'", "setting for a recovery"),
     ]:
-        assert message in refusal(site, f"{mistake}; {APPLY}")
-        site.sh("rm -r prod; cp -r good prod; ssh 10.0.0.1 rm -f /etc/holdfast/override.yaml")
-    site.sh(f"sed -i \"1i $(openssl rand -hex 32)\" prod/files/key; {APPLY}; sed -i 2d prod/files/key; {APPLY}")
-    site.sh("holdfastctl get greeting", "greeting\nhello")
+        assert message in refusal(machines, f"{mistake}; {APPLY}")
+        machines.sh("rm -r prod; cp -r good prod; ssh 10.0.0.1 rm -f /etc/holdfast/override.yaml")
+    machines.sh(f"sed -i \"1i $(openssl rand -hex 32)\" prod/files/key; {APPLY}; sed -i 2d prod/files/key; {APPLY}")
+    machines.sh("holdfastctl get greeting", "greeting\nhello")
 
-    site.on(HOSTS[:1], "systemctl stop holdfast; rm -r /var/lib/holdfast/data")
-    assert "restore it" in refusal(site, APPLY)
-    site.sh("ssh 10.0.0.1 ls /var/lib/holdfast", "")
-
-
-def test_the_only_member_is_replaced_without_a_second_bootstrap(site):
-    create(site, 1)
-    site.sh(f"sed -i 's/n1: {{host: 10.0.0.1/n2: {{host: 10.0.0.2/' prod/cluster.yaml; {APPLY}")
-    site.sh("holdfastctl get greeting", "greeting\nhello")
+    machines.on(HOSTS[:1], "systemctl stop holdfast; rm -r /var/lib/holdfast/data")
+    assert "restore it" in refusal(machines, APPLY)
+    machines.sh("ssh 10.0.0.1 ls /var/lib/holdfast", "")
 
 
-def test_a_restore_on_new_machines(site):
-    create(site, 1, backup="file:///srv/backup/prod")
-    site.sh("holdfastctl blame greeting", "… put …")
-    site.cut_power(HOSTS[0])
-    assert "restore it" in refusal(site, f"sed -i s/10.0.0.1/10.0.0.2/ prod/cluster.yaml; {APPLY}")
-    site.sh("ssh 10.0.0.2 sudo holdfastctl restore --unit holdfast --keys - <prod/operator/recovery.key")
-    site.sh("holdfastctl get greeting", "greeting\nhello")
-    assert "revoke its certificates" in site.sh(APPLY)
+def test_the_only_member_is_replaced_without_a_second_bootstrap(machines):
+    create(machines, 1)
+    machines.sh(f"sed -i 's/n1: {{host: 10.0.0.1/n2: {{host: 10.0.0.2/' prod/cluster.yaml; {APPLY}")
+    machines.sh("holdfastctl get greeting", "greeting\nhello")
 
 
-def test_the_work_of_a_spare_is_not_undone(site):
-    create(site, 3, "  replace-after: 5s\\nspares:\\n  p4: {host: 10.0.0.4, zone: z3}\\n")
-    site.cut_power(HOSTS[2])
-    wait_until(lambda: "n3" not in site.sh("holdfastctl member list"), "the spare does not take over")
-    assert "p4 is a member now" in refusal(site, APPLY)
-    site.sh(f"sed -i '/^  p4:/d; s/^  n3:.*/  p4: {{host: 10.0.0.4, zone: z3}}/' prod/cluster.yaml; {APPLY}")
+def test_a_restore_on_new_machines(machines):
+    create(machines, 1, backup="file:///srv/backup/prod")
+    machines.sh("holdfastctl blame greeting", "… put …")
+    machines.cut_power(HOSTS[0])
+    assert "restore it" in refusal(machines, f"sed -i s/10.0.0.1/10.0.0.2/ prod/cluster.yaml; {APPLY}")
+    machines.sh("ssh 10.0.0.2 sudo holdfastctl restore --unit holdfast --keys - <prod/operator/recovery.key")
+    machines.sh("holdfastctl get greeting", "greeting\nhello")
+    assert "revoke its certificates" in machines.sh(APPLY)
+
+
+def test_the_work_of_a_spare_is_not_undone(machines):
+    create(machines, 3, "  replace-after: 5s\\nspares:\\n  p4: {host: 10.0.0.4, zone: z3}\\n")
+    machines.cut_power(HOSTS[2])
+    wait_until(lambda: "n3" not in machines.sh("holdfastctl member list"), "the spare does not take over")
+    assert "p4 is a member now" in refusal(machines, APPLY)
+    machines.sh(f"sed -i '/^  p4:/d; s/^  n3:.*/  p4: {{host: 10.0.0.4, zone: z3}}/' prod/cluster.yaml; {APPLY}")

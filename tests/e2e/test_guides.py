@@ -6,7 +6,7 @@ import re
 import pytest
 
 from harness.cluster import Etcd
-from harness.deployment import Deployment, as_tested, is_supported
+from harness.deployment import as_tested
 from harness.pages import DOCS, steps_of
 
 MEMBERS = [f"10.0.0.{i}" for i in (1, 2, 3)]
@@ -14,14 +14,6 @@ CRASH = "systemctl kill --signal=KILL holdfast"
 WIPE = "rm -r /var/lib/holdfast/data"
 START = "systemctl start --no-block holdfast"
 HEALTHY = "…\n3 of 3 voters are healthy…\n…"
-
-
-@pytest.fixture
-def machines():
-    if not is_supported():
-        pytest.skip("needs network namespaces")
-    with Deployment() as deployment:
-        yield deployment
 
 
 @pytest.fixture

@@ -8,6 +8,7 @@ import pytest
 from harness import layout
 from harness.backup import RECIPIENT, Backup, fill, wait_archived
 from harness.cluster import Cluster, ctl, holdfastctl, shut_down, wait_until
+from harness.deployment import Deployment, is_supported
 from harness.rpc import Client
 from harness.standby import Site, standby_of
 
@@ -82,3 +83,11 @@ def site(tmp_path):
         wait_until(lambda: layout.manifests(root), "no base backup")
         yield site
         shut_down(site.standby)
+
+
+@pytest.fixture
+def machines():
+    if not is_supported():
+        pytest.skip("needs network namespaces")
+    with Deployment() as deployment:
+        yield deployment

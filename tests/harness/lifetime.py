@@ -168,7 +168,8 @@ class Lifetime:
         self.renew_without_a_quorum()
         self.lose_the_directory()
         assert "Nothing to change" in self.apply() and not self.uninterrupted
-        self.sh("touch stop; until [ -e stopped ]; do sleep 0.1; done")
+        self.sh("touch stop")
+        wait_until(lambda: self.site.call("test -e stopped")[0] == 0, "the load does not stop")
         acknowledged = set(self.sh("cat acknowledged").split())
         print(f"{len(acknowledged)} writes were acknowledged")
         assert acknowledged <= set(self.sh(f"{CTL} get load/ --prefix --keys-only").split())

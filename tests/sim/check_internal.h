@@ -77,7 +77,7 @@ struct check_fence {
 /* What the configurations of the newest epoch say about the member at a host's peer URL. */
 struct check_removal {
     uint64_t voter_id; /* 0: there is none, or it is a learner */
-    bool is_moving;    /* a learner that has joined by itself replaces it */
+    bool is_moving;    /* a self-joined learner replaces it */
     bool is_out;
 };
 

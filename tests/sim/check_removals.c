@@ -2,7 +2,7 @@
  *
  * This goes by the members in successive configurations, and ignores the bans that it checks. The
  * leader removes a voter of its own accord only if the same member returns, at the same URL or as a
- * learner that has joined by itself. Any other removal within an epoch is an operator's or a
+ * self-joined learner. Any other removal within an epoch is an operator's or a
  * spare's. */
 #include "proto/entry.h"
 #include "state/members/epoch.h"

@@ -28,7 +28,7 @@ static const struct flag rejoin_flag =
 static const struct flag files_only_flag =
     FLAG("files-only", FLAG_BOOL, "false", "only generate the files, for configuration management");
 static const struct flag dry_run_flag =
-    FLAG("dry-run", FLAG_BOOL, "false", "print the plan, without changing anything");
+    FLAG("dry-run", FLAG_BOOL, "false", "print the plan, and only test any new repository");
 static const struct flag timeout_flag =
     FLAG("timeout", FLAG_DURATION, "5m", "how long to wait for a node to start and catch up",
          .max = CTL_TIMEOUT_MS_MAX);
