@@ -59,6 +59,7 @@ extern const struct client_method client_kv_range_stream;
     X(incidents, "holdfastpb.Operations/Incidents", holdfastpb__incidents_, true)                  \
     X(log_position, "holdfastpb.Operations/LogPosition", holdfastpb__log_position_, true)          \
     X(fence_status, "holdfastpb.Operations/FenceStatus", holdfastpb__fence_status_, true)          \
+    X(switchover, "holdfastpb.Operations/Switchover", holdfastpb__switchover_, true)               \
     X(unfence, "holdfastpb.Operations/Unfence", holdfastpb__unfence_, true)                        \
     X(auth_enable, "etcdserverpb.Auth/AuthEnable", etcdserverpb__auth_enable_, false)              \
     X(auth_disable, "etcdserverpb.Auth/AuthDisable", etcdserverpb__auth_disable_, false)           \

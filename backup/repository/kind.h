@@ -23,6 +23,7 @@ struct repository {
     bool had_outage;
     bool has_refused_removal;
     bool was_cold;
+    bool was_refused;
 };
 
 struct repository_put {

@@ -273,6 +273,11 @@ enum repository_err repository_get_whole(struct repository *repository, const ch
     return REPOSITORY_OK;
 }
 
+bool repository_put_was_refused(const struct repository *repository)
+{
+    return repository->was_refused;
+}
+
 bool repository_was_cold(const struct repository *repository)
 {
     return repository->was_cold;
@@ -326,6 +331,8 @@ enum repository_err repository_create(struct repository *repository, const char 
     uint8_t *found = NULL;
     size_t size = 0;
     enum repository_err err = repository_put(repository, name, REPOSITORY_IF_ABSENT, bytes);
+    repository->was_refused =
+        err == REPOSITORY_E_DENIED || err == REPOSITORY_E_FULL || err == REPOSITORY_E_UNSUPPORTED;
     if (err != REPOSITORY_E_EXISTS)
         return err;
     err = repository_get_whole(repository, name, bytes.size, &found, &size);

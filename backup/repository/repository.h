@@ -106,6 +106,10 @@ enum repository_err repository_put(struct repository *repository, const char *na
 enum repository_err repository_create(struct repository *repository, const char *name,
                                       struct slice bytes) MUST_USE;
 
+/* Whether the last repository_create has certainly stored nothing, and never will. After any
+ * other failure, such as a timeout, the object may appear at any later time. */
+bool repository_put_was_refused(const struct repository *repository);
+
 /* For objects that do not fit in memory: begin, any number of writes, then commit or abort, both of
  * which free the put. After a failed write, only abort is allowed. Several puts may be open. */
 struct repository_put;

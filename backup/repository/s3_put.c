@@ -81,7 +81,12 @@ static enum repository_err object_make(struct s3_put *put, const struct s3_key *
             return REPOSITORY_OK;
         /* Some servers check the existing object's lock before they evaluate the condition. */
         bool is_taken = call->if_absent && err == S3_E_DENIED && s3_object_is_locked(r, key);
-        return is_taken ? REPOSITORY_E_EXISTS : failed;
+        if (is_taken)
+            return REPOSITORY_E_EXISTS;
+        /* A refusal says nothing about an earlier attempt whose response was lost. */
+        return response.is_uncertain && (err == S3_E_DENIED || err == S3_E_FULL)
+                   ? REPOSITORY_E_UNAVAILABLE
+                   : failed;
     }
     /* CompleteMultipartUpload can fail after S3 has sent status 200. */
     struct slice xml = slice_of(call->to, response.size);

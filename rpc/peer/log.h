@@ -25,6 +25,8 @@ struct peer_log_query {
     bool needs_read_index; /* set is_caught_up only after a ReadIndex newer than this query */
     bool is_probe;         /* respond immediately, without entries */
     struct peer_history history;
+    bool is_promoting; /* in a probe, for monitoring, like the next */
+    uint32_t timeline_in_doubt;
 };
 
 struct peer_log_response {

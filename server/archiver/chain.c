@@ -212,7 +212,8 @@ static void fence_submit(struct archive *a, struct fence_order order, struct err
     submit(a, succession_fence_command(&order, a->chain.command));
 }
 
-/* A fence that the leader has raised needs no further entry, unless it refuses a request. */
+/* A fence that the leader has raised needs no further entry, unless that refuses a request, or ends
+ * the doubt about its record. */
 static void fence_raise(struct archive *a, enum chain_verdict verdict)
 {
     static const char hint[] =
@@ -221,7 +222,8 @@ static void fence_raise(struct archive *a, enum chain_verdict verdict)
     const struct chain_check *c = &a->chain.check;
     const struct fence *fence = &c->view.own.fence;
     struct error why;
-    if (fence->successor != 0 && !fence->is_lift_requested)
+    bool ends_doubt = fence->sent != 0 && c->head.current.number >= fence->sent;
+    if (fence->successor != 0 && !fence->is_lift_requested && !ends_doubt)
         return;
     struct fence_order order = { .seen = c->view.own.lineage, .successor = c->head.current.number };
     if (verdict == CHAIN_REFUSED) {
@@ -313,6 +315,10 @@ static void verdict_execute(struct archive *a, uint64_t now_ms)
 {
     const struct chain_check *c = &a->chain.check;
     a->chain.now.number = c->head.current.number;
+    if (c->needs_notice) {
+        submit(a, succession_send_command(c->next.record.number, a->chain.command));
+        return;
+    }
     if (c->verdict != CHAIN_START_IF_DEAD)
         a->chain.now.observed.record = 0;
     if (c->has_appended && c->next.record.number == 0) {
@@ -351,6 +357,57 @@ static void verdict_execute(struct archive *a, uint64_t now_ms)
     }
 }
 
+/* ---- orders ---- */
+
+static bool is_lift_ordered(const struct archive *a)
+{
+    return decides(a) && node_succession(a->options.node)->fence.is_lift_requested &&
+           order_is_confirmed(&a->chain.now.order, io_now_ms(a->options.io));
+}
+
+/* Whether a record is to lift the fence. Only the first repository can do that. */
+static bool lifts(const struct archive *a)
+{
+    return is_lift_ordered(a) ||
+           (decides(a) && node_succession(a->options.node)->fence.is_switchover &&
+            order_has_lapsed(&a->chain.now.order, io_now_ms(a->options.io)));
+}
+
+static uint32_t ordered_supersedes(const struct archive *a)
+{
+    return is_lift_ordered(a) ? node_succession(a->options.node)->fence.supersedes : 0;
+}
+
+/* A check would refuse such a request, since it does not count yet. */
+static bool awaits_renewal(const struct archive *a)
+{
+    const struct fence *fence = &node_succession(a->options.node)->fence;
+    return decides(a) && fence->index != 0 && fence->is_lift_requested && !is_lift_ordered(a);
+}
+
+/* An entry of an earlier term may have waited for a quorum for any length of time. */
+static void order_turn(struct archive *a, uint64_t now_ms)
+{
+    struct chain_term *t = &a->chain.now;
+    const struct fence *fence = &node_succession(a->options.node)->fence;
+    if (fence->order_index != t->order_index && fence->order_index != 0 &&
+        node_log_term(a->options.node, fence->order_index) == t->term) {
+        if (order_has_lapsed(&t->order, now_ms))
+            t->order = order_begin(now_ms);
+        else
+            order_renew(&t->order, now_ms);
+    }
+    t->order_index = fence->order_index;
+    if (!fence->is_lift_requested && !fence->is_switchover)
+        return;
+    if (!order_has_lapsed(&t->order, now_ms)) {
+        wake_at(a, t->order.lapses_ms);
+    } else if (fence->is_lift_requested && !a->chain.is_submitting) {
+        LOG_WARNF("the request to lift the fence has lapsed, because its command has ended");
+        submit(a, succession_lapse_command(fence->order_index, a->chain.command));
+    }
+}
+
 /* ---- checks ---- */
 
 static bool needs_timeline(const struct archive *a)
@@ -379,8 +436,8 @@ static struct chain_view view_of(const struct archive *a)
     v.has_writes = succession_has_writes(&v.own, node_machine_state(a->options.node)->revision);
     if (slot)
         memcpy(v.timeline.text, slot->timeline, sizeof v.timeline.text);
-    if (first) /* only the first repository can lift the fence */
-        v.own.fence.is_lift_requested = false;
+    v.own.fence.is_lift_requested = lifts(a);
+    v.own.fence.supersedes = ordered_supersedes(a);
     return v;
 }
 
@@ -391,9 +448,9 @@ static bool view_is_stale(const struct archive *a)
     const struct succession *own = node_succession(a->options.node);
     const struct replication_slot *slot = archive_slot(a);
     return own->lineage.timeline != v->own.lineage.timeline ||
-           own->fence.index != v->own.fence.index ||
-           (v->decides && own->fence.is_lift_requested != v->own.fence.is_lift_requested) ||
-           own->fence.supersedes != v->own.fence.supersedes ||
+           own->fence.index != v->own.fence.index || own->fence.sent != v->own.fence.sent ||
+           lifts(a) != v->own.fence.is_lift_requested || awaits_renewal(a) ||
+           ordered_supersedes(a) != v->own.fence.supersedes ||
            needs_timeline(a) != v->needs_timeline ||
            strcmp(slot ? slot->timeline : "", v->timeline.text) != 0;
 }
@@ -455,7 +512,7 @@ static void on_checked(struct repository_job *job, bool ok)
         t->compared = 0; /* it may be long until that is needed again */
     else if (c->has_appended)
         t->compared = c->view.compared;
-    if (ok && !view_is_stale(a) && !t->has_diverged)
+    if (ok && !view_is_stale(a) && !t->has_diverged && !a->chain.is_submitting)
         verdict_execute(a, now_ms);
     t->has_result |= !ok || c->verdict != CHAIN_SUPERSEDED;
 }
@@ -501,6 +558,7 @@ static void check_begin(struct archive *a, uint64_t now_ms)
     *c = (struct chain_check){ .view = view_of(a), .term = t->term, .began_ms = now_ms };
     const struct succession *own = &c->view.own;
     c->kept = a->chain.kept;
+    c->is_ordered = is_lift_ordered(a);
     successor_describe(a, &c->next, &c->view);
     c->beats = t->was_current && !t->lacks_keys && (own->lineage.unrecorded == 0 || !decides(a)) &&
                c->view.has_timeline && own->fence.index == 0 && now_ms >= t->heartbeat_ms;
@@ -566,9 +624,12 @@ static void term_update(struct archive *a, uint64_t now_ms)
         c->outage_ms = now_ms;
     if (term == c->now.term)
         return;
-    c->now = (struct chain_term){ .term = term,
-                                  .reached_ms = now_ms,
-                                  .follows_outage = now_ms < c->outage_ms + 2 * PATIENCE_MS };
+    c->now =
+        (struct chain_term){ .term = term,
+                             .reached_ms = now_ms,
+                             .order = order_begin(now_ms),
+                             .order_index = node_succession(a->options.node)->fence.order_index,
+                             .follows_outage = now_ms < c->outage_ms + 2 * PATIENCE_MS };
     c->health = (struct fence_check){ .due_ms = term != 0 ? now_ms : 0 };
 }
 
@@ -602,6 +663,10 @@ void chain_turn(struct archive *a, uint64_t now_ms)
 {
     struct chain *c = &a->chain;
     term_update(a, now_ms);
+    if (c->now.term != 0 && decides(a))
+        order_turn(a, now_ms);
+    if (c->job.is_running && !is_lift_ordered(a))
+        c->check.has_lapsed = true;
     if (c->now.term == 0 || divergence_turn(a) || terms_skip(a, now_ms))
         return;
     waiver_update(a, now_ms);
@@ -612,7 +677,7 @@ void chain_turn(struct archive *a, uint64_t now_ms)
         return;
     }
     fence_check_turn(&c->health, now_ms);
-    if (c->is_submitting ||
+    if (c->is_submitting || awaits_renewal(a) ||
         node_machine_state(a->options.node)->applied.index < c->now.bump_index ||
         !repository_job_may_begin(&c->job, now_ms, &a->wake_ms))
         return;

@@ -18,6 +18,11 @@
  * A fenced cluster appends nothing. If it needs a timeline in order to save its writes, it starts
  * one with the number 0, which is outside the chain.
  *
+ * The operator's request to lift the fence counts only while its command renews it (order.h). The
+ * leader replicates the number of that record before it sends it, so that the record stays in doubt
+ * until it, or another, is seen. If a switchover is no longer renewed, the leader lifts its fence
+ * unasked, which the standby's record may still prevent.
+ *
  * A leader without keys writes neither records nor heartbeats to an encrypted archive. It still
  * reads the chain, so that it is fenced like any other.
  *
@@ -30,6 +35,7 @@
 #include "backup/format/heartbeat.h"
 #include "server/archiver/chain_rule.h"
 #include "server/archiver/fence_check.h"
+#include "server/archiver/order.h"
 #include "server/archiver/repository_job.h"
 #include "server/archiver/successor.h"
 
@@ -48,6 +54,8 @@ struct chain_check {
     bool saves_writes;           /* while fenced, it needs a timeline outside the chain */
     bool seeks_lost;             /* it looks for a later timeline without a record */
     struct chain_sighting dead;  /* this has not changed for its timeout */
+    bool is_ordered;             /* the operator has requested the record */
+    atomic_bool has_lapsed;      /* that request; the loop may set this while the job runs */
     uint64_t term;
     uint64_t began_ms;
     /* Results. */
@@ -60,6 +68,7 @@ struct chain_check {
     struct chain_sighting sighting; /* for CHAIN_START_IF_DEAD */
     struct timeline_end end; /* also for CHAIN_SUPERSEDED and _COMPARE: of the current timeline */
     bool has_appended;
+    bool needs_notice; /* `next` was not sent, because fence.sent is not its number yet */
 };
 
 /* What a member knows in one term as leader. */
@@ -88,6 +97,8 @@ struct chain_term {
     struct raft_pos shared; /* if so */
     uint32_t compared;      /* see struct chain_view */
     uint32_t number;        /* of the current record, at the last check */
+    struct order order;     /* the request to lift the fence, or the switchover */
+    uint64_t order_index;   /* fence.order_index, as last seen */
 };
 
 struct chain {

@@ -136,7 +136,12 @@ bool chain_check_run(struct chain_check *c, struct heartbeat *heartbeat, struct 
     }
     if (c->verdict != CHAIN_START && c->verdict != CHAIN_CONFIRM)
         return true;
-    if (!record_make(c, r, error) || !timelines_append(r, &c->next.record, error))
+    if (!record_make(c, r, error))
+        return false;
+    c->needs_notice = c->is_ordered && c->view.own.fence.sent != c->next.record.number;
+    if (c->needs_notice || (c->is_ordered && c->has_lapsed))
+        return true;
+    if (!timelines_append(r, &c->next.record, error))
         return false;
     c->view.compared = c->next.record.number; /* whoever has won that number has only just begun */
     if (!verdict_find(c, r, error))

@@ -506,6 +506,7 @@ void health_run_checks(struct check *c)
         void (*run)(const struct check *c);
         bool needs_every_member;
     } checks[] = {
+        { "operations", health_check_orders, false },
         { "quorum", health_check_quorum, false },
         { "failure-domains", health_check_failure_domains, false },
         { "alarms", check_alarms, true },

@@ -70,7 +70,14 @@ static void headline_with_quorum(struct health *h)
 
 static void headline_write(struct health *h)
 {
-    if (h->view->is_read_only)
+    const struct health_finding *in_doubt = finding_of(h, "operations", HEALTH_FAILED);
+    const struct health_finding *pending = finding_of(h, "operations", HEALTH_WARNING);
+    if (in_doubt)
+        headline_set(h, HEALTH_FAILED, "In doubt: %s", in_doubt->message);
+    else if (pending)
+        headline_set(h, h->leader && !h->outage ? HEALTH_WARNING : HEALTH_FAILED, "Pending: %s",
+                     pending->message);
+    else if (h->view->is_read_only)
         headline_set(h, HEALTH_UNKNOWN, "Standby: read-only");
     else if (h->quorum == HEALTH_QUORUM_UNKNOWN)
         headline_set(h, HEALTH_UNKNOWN, "Unknown: no leader can be confirmed from here");

@@ -22,6 +22,7 @@ void health_judge_members(const struct check *c);
 void health_judge_losses(struct health *h);
 void health_run_checks(struct check *c);
 
+void health_check_orders(const struct check *c);
 void health_check_quorum(const struct check *c);
 void health_check_failure_domains(const struct check *c);
 void health_check_certificates(const struct check *c);

@@ -18,6 +18,7 @@
 #include "server/monitor/metrics_internal.h"
 #include "server/monitor/process.h"
 #include "server/node/replica/read_pin.h"
+#include "server/node/replica/transition.h"
 #include "server/node/suspend.h"
 #include "server/node/witness.h"
 #include "server/services/methods.h"
@@ -89,6 +90,8 @@ struct values {
     uint64_t standby_behind_us;
     uint64_t standby_silent_us;
     uint64_t standby_follows_member;
+    uint64_t is_promotion_pending, is_switchover_pending, is_unfence_pending;
+    uint64_t timeline_in_doubt;
     struct log_sender_counters log_sender;
     uint64_t witness_wanted;
     uint64_t witness_usable;
@@ -135,6 +138,23 @@ static void read_peers(struct values *v, const struct node *node)
 {
     v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;
     v->lease_rpcs = node_lease_rpc_stats(node);
+}
+
+/* A standby has the primary's fence too. Without a repository, no leader acts on an order. */
+static void read_orders(struct values *v, const struct monitor *p, const struct node *node)
+{
+    const struct fence *fence = &node_succession(node)->fence;
+    if (p->standby) {
+        const struct standby_status status = standby_status(p->standby);
+        v->is_promotion_pending = status.is_promoted;
+        v->timeline_in_doubt = status.timeline_in_doubt;
+    } else if (node_record_of(node)->state == STATE_PROMOTED) {
+        v->is_promotion_pending = true;
+    } else {
+        v->is_switchover_pending = fence->is_switchover;
+        v->is_unfence_pending = fence->is_lift_requested && p->archive;
+        v->timeline_in_doubt = fence->sent;
+    }
 }
 
 static void read_standby(struct values *v, const struct standby *standby)
@@ -240,6 +260,7 @@ static void read_values(const struct monitor *p, struct values *v)
     v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
     read_archive(v, p->archive);
     read_standby(v, p->standby);
+    read_orders(v, p, node);
     read_witness(v, node);
     read_measurements(v, node);
     v->log_sender = log_sender_counters(p->log_sender);
@@ -565,6 +586,14 @@ static const struct metric metrics[] = {
     { "holdfast_witness_failures_total", COUNTER, AT(witness.failures),
       "Failed operations on the witness's repository." },
 
+    { "holdfast_promotion_pending", GAUGE, AT(is_promotion_pending),
+      "Whether this standby is being promoted (1 or 0)." },
+    { "holdfast_switchover_pending", GAUGE, AT(is_switchover_pending),
+      "Whether a switchover has stopped writes, and is still undecided (1 or 0)." },
+    { "holdfast_unfence_pending", GAUGE, AT(is_unfence_pending),
+      "Whether holdfastctl unfence is waiting for the backup repository (1 or 0)." },
+    { "holdfast_timeline_record_in_doubt", GAUGE, AT(timeline_in_doubt),
+      "The number of a timeline record that was sent without a response; 0 if there is none." },
     { "holdfast_standby", GAUGE, AT(is_standby), "Whether this node is a standby (1 or 0)." },
     { "holdfast_standby_behind_seconds", AGE, AT(standby_behind_us),
       "Time since this standby last caught up with its source, or started; 0 on members." },

@@ -222,6 +222,9 @@ static bool fill_standbys(const struct monitor *p, struct arena *a,
         standbys[i].silent_ms = from[i].served_ms != 0 ? now_ms - from[i].served_ms : UINT64_MAX;
         standbys[i].unseen_ms =
             from[i].seen_ms != 0 ? max_u64(now_ms - from[i].seen_ms, 1) : UINT64_MAX;
+        standbys[i].is_promoting = from[i].is_promoting;
+        if (from[i].timeline_in_doubt > node_lineage(p->api->options.node)->timeline)
+            standbys[i].timeline_in_doubt = from[i].timeline_in_doubt;
         to->standbys[to->n_standbys++] = &standbys[i];
     }
     return true;

@@ -173,6 +173,8 @@ static const struct api_method methods[] = {
       HOLDFAST(replay_), API_ADMIN, 0, .handle = service_operations_replay },
     { "/holdfastpb.Operations/Standby", "/v3/holdfast/standby",
       HOLDFAST(standby_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_standby },
+    { "/holdfastpb.Operations/Switchover", NULL,
+      HOLDFAST(switchover_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_switchover },
     { "/holdfastpb.Operations/Unfence", "/v3/holdfast/cluster/unfence",
       HOLDFAST(unfence_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_unfence },
     { "/holdfastpb.Operations/Witness", "/v3/holdfast/cluster/witness",

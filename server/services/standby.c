@@ -49,6 +49,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
                                                          .without_archive = r->without_archive,
                                                          .instead_of = r->instead_of,
                                                          .caller = caller_identity(call) });
+        if (r->renews)
+            standby_renew(api->options.standby);
         if (r->is_dry_run)
             standby_check_promotion(api->options.standby, r->instead_of);
         struct standby_status status = standby_status(api->options.standby);
@@ -58,6 +60,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.lag_ms = response.has_caught_up ? status.quiet_ms : 0;
         response.archive_silent_ms = status.silent_ms;
         response.wall_ms = status.wall_ms;
+        response.timeline_in_doubt = status.timeline_in_doubt;
         response.lacks_key = status.lacks_key;
         response.lease_wait_ms = status.lease_wait_ms;
         /* packing does not modify the strings */

@@ -7,6 +7,7 @@
 
 #include "proto/entry.h"
 #include "server/archiver/appender.h"
+#include "server/archiver/order.h"
 #include "server/archiver/successor.h"
 #include "server/standby/archive_cursor.h"
 #include "server/standby/group_check.h"
@@ -36,6 +37,7 @@ enum promotion_state {
 
 struct pending_promotion {
     enum promotion_state state;
+    struct order order;          /* for PROMOTION_REQUESTED */
     uint64_t applied_index;      /* when it was requested */
     struct raft_pos fence;       /* of a switchover; zero: none */
     uint64_t hash_at_point;      /* this standby's state hash at the promotion point; 0: unknown */
@@ -45,6 +47,27 @@ struct pending_promotion {
     char instead_of[TIMELINE_WRITER_BYTES];
     uint64_t lease_end_ms; /* of the old cluster, once the record is stored */
     struct error refusal;  /* why the last one was abandoned */
+};
+
+/* What a job has found at the end of the chain of timeline records. */
+struct seen_head {
+    uint32_t number;
+    bool is_own; /* a promotion of this standby has stored it, and is past its point of no return */
+};
+
+/* See doubt.c. */
+struct doubt {
+    struct sent_record sent;   /* the node record follows this */
+    struct sent_record before; /* its value before the last attempt */
+    struct seen_head head;     /* `found`, as of the last job that has ended */
+    bool is_send_due;          /* once `sent` is saved */
+    atomic_bool may_send;      /* the job reads it at the last moment */
+    bool is_saving;
+    uint64_t not_before_ms; /* after a failure to save */
+    struct record_update update;
+    /* Owned by the repository job while it runs. */
+    struct seen_head found;
+    bool was_sent; /* the attempt may have stored the record */
 };
 
 /* The state of standby_check_promotion. */
@@ -67,6 +90,7 @@ struct promotion_view {
     uint64_t fence_index;     /* of the entry that fenced the cluster for a switchover; 0: none */
     char instead_of[TIMELINE_WRITER_BYTES];
     bool without_archive;
+    struct sent_record sent;
 };
 
 struct standby {
@@ -75,6 +99,7 @@ struct standby {
     const char *replace_reason; /* static; for STANDBY_REPLACING */
     bool is_replaced_archived;  /* the archive has all writes of the data that is replaced */
     struct pending_promotion promotion;
+    struct doubt doubt;
     struct promotion_dry_run dry_run;
     struct group_check group_check; /* the other half of the dry run */
     struct late_join late_join;
@@ -99,8 +124,6 @@ struct standby {
     uint64_t backfill_ms;  /* earliest retry after a failed backfill */
     bool has_followed;     /* since startup */
     uint64_t stalled_ms;   /* the start of the last job that was reported as hanging */
-    /* Of the last record that a job has tried to store; 0: none. That job may never end. */
-    _Atomic uint64_t record_epoch;
     /* Owned by the repository job while it runs. */
     uint64_t cluster_id;          /* copied from the node, which the job must not access */
     struct lineage own;           /* of node_lineage_required */
@@ -143,6 +166,18 @@ void standby_fail(struct standby *s, const char *why);
 /* Abandons the promotion, and tells the operator why. */
 void standby_refuse(struct standby *s, const char *why);
 
+/* Whether a promotion may send a timeline record now. */
+bool standby_may_send(const struct standby *s, uint64_t now_ms);
+
+/* ---- doubt.c ---- */
+
+/* Ends the doubt, or resumes the promotion, according to what has been seen. */
+void doubt_judge(struct standby *s);
+/* Saves the doubt, and then sends the record that has been prepared. */
+void doubt_turn(struct standby *s, uint64_t now_ms);
+void doubt_send_prepare(struct standby *s, const struct timeline_record *record);
+void doubt_send_cancel(struct standby *s); /* that record has certainly not been stored */
+
 /* ---- succeed.c ---- */
 
 /* Fills in `view` for the next job. */
@@ -156,8 +191,11 @@ enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
 bool succeed_check(const struct promotion_view *view, const struct timeline_record *current,
                    struct error *why) MUST_USE;
 
-/* Starts the job that stores the record. If it becomes current, next_role gets its first term. */
+/* These start the jobs that make the record, and send it. If it becomes current, next_role gets its
+ * first term. */
 void succeed_begin(struct standby *s);
+void succeed_send_begin(struct standby *s);
+void succeed_fail(struct standby *s, const char *why); /* this attempt; another follows */
 void succeed_dry_run_begin(struct standby *s);
 
 /* ---- read.c ---- */

@@ -50,6 +50,8 @@ struct log_sender_standby {
     uint64_t index;                        /* of its last entry */
     uint64_t served_ms; /* io_now_ms of its last query that was not refused; 0: none */
     uint64_t seen_ms;   /* of that query or its last probe; 0: none */
+    bool is_promoting;  /* according to that probe, like the next */
+    uint32_t timeline_in_doubt;
 };
 
 struct log_sender;

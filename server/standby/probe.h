@@ -45,6 +45,8 @@ struct probe_report {
 struct probe {
     struct io *io;
     struct node *node;
+    bool is_promoting; /* the owner keeps this and the next current; members report them */
+    uint32_t timeline_in_doubt;
     size_t member_count;
     struct probe_member members[PROBE_MEMBERS_MAX];
     bool is_ahead, is_pending;   /* whether the next two are valid */

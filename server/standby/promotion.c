@@ -31,12 +31,13 @@
  * a record. Step 4 is then the point of no return, and unless --force reaches the old cluster,
  * nothing fences that until the new leader can append one.
  *
- * Until step 4, the request exists only in the standby's memory: it outlives the operator's
- * command, but not a crash. A crash before step 3 thus leaves an ordinary standby, and a switchover
- * then lifts its fence. If the command has died too, the operator repeats it, or runs `unfence`. A
- * crash between steps 3 and 4 leaves a superseded cluster without a successor. The operator then
- * promotes this standby again or another with --instead-of, or stops the standbys and runs
- * `unfence --supersede-timeline`. After step 4, a restart continues with step 5. */
+ * Before that point, the promotion exists only in the standby's memory, and lapses unless its
+ * command renews it (server/archiver/order.h). The old cluster rolls an abandoned switchover back
+ * automatically. A record that was sent without a response is in doubt, even after a crash
+ * (doubt.c): the standby does not send it again, but completes the promotion if it appears, and
+ * `unfence` on the old cluster cancels it by taking its number. If the standby is lost after step
+ * 3, the operator promotes another with --instead-of, or stops the standbys and runs `unfence
+ * --supersede-timeline`. After step 4, a restart continues with step 5. */
 #include "server/standby/promotion.h"
 
 #include "base/log.h"

@@ -29,7 +29,8 @@ void standby_fail(struct standby *s, const char *why)
 /* Jobs of the log receiver do not count: they run independently. */
 static bool is_busy(const struct standby *s)
 {
-    return s->job.is_running || s->change.is_running || s->late_join.is_running;
+    return s->job.is_running || s->change.is_running || s->late_join.is_running ||
+           s->doubt.is_saving;
 }
 
 /* ---- role changes ---- */
@@ -87,6 +88,23 @@ static bool is_revocable(const struct standby *s)
            s->change.role.kind != EVENT_PROMOTED;
 }
 
+/* Whether the promotion has yet to reach its point of no return. */
+static bool depends_on_order(const struct standby *s)
+{
+    return s->promotion.state == PROMOTION_REQUESTED && !s->doubt.head.is_own &&
+           !s->change.is_running;
+}
+
+static bool awaits_renewal(const struct standby *s, uint64_t now_ms)
+{
+    return depends_on_order(s) && !order_is_confirmed(&s->promotion.order, now_ms);
+}
+
+bool standby_may_send(const struct standby *s, uint64_t now_ms)
+{
+    return s->promotion.state == PROMOTION_REQUESTED && !awaits_renewal(s, now_ms);
+}
+
 /* A member may know that the caller has been revoked. */
 static bool awaits_probe(const struct standby *s)
 {
@@ -97,7 +115,8 @@ static bool awaits_probe(const struct standby *s)
  * need not be consecutive, since the old cluster may still be writing continuously. */
 static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
-    return standby_is_promoting(s) && !standby_awaits_fence(s) && !awaits_probe(s) &&
+    return standby_is_promoting(s) && !awaits_renewal(s, now_ms) && !standby_awaits_fence(s) &&
+           !awaits_probe(s) &&
            ((s->promotion_empty_polls > 1 && s->empty_polls > 0) ||
             (error_is_set(&s->job.last_error) &&
              now_ms - s->progress_ms >= s->promotion.archive_timeout_ms));
@@ -133,12 +152,24 @@ static bool late_join_turn(struct standby *s, uint64_t now_ms)
 
 void standby_refuse(struct standby *s, const char *why)
 {
+    if (s->doubt.head.is_own) /* or it would be resumed */
+        s->doubt.sent = s->doubt.before = (struct sent_record){ .number = 0 };
     error_set(&s->promotion.refusal, "%s", why);
     LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
     s->promotion.state = PROMOTION_NONE;
     s->promotion.fence = (struct raft_pos){ 0 };
     s->promotion.lease_end_ms = 0;
     s->next_role = (struct lifecycle_event){ .kind = EVENT_NONE };
+}
+
+static void order_check(struct standby *s, uint64_t now_ms)
+{
+    if (!depends_on_order(s))
+        return;
+    if (order_has_lapsed(&s->promotion.order, now_ms))
+        standby_refuse(s, "it has lapsed, because its command ended or lost contact");
+    else
+        io_wake_at(s->config->io, s->promotion.order.lapses_ms);
 }
 
 /* The rest of the archive may have enabled authentication, or revoked the caller's root role. */
@@ -168,7 +199,7 @@ static void switchover_check(struct standby *s)
  * any other epoch would be fenced by it. */
 static uint64_t first_term_choose(const struct standby *s, uint64_t last_term)
 {
-    uint64_t attempted = s->record_epoch;
+    uint64_t attempted = s->doubt.sent.epoch;
     return attempted > epoch_of(last_term)
                ? epoch_first_term(attempted)
                : epoch_after(last_term, s->config->io->ops->random(s->config->io));
@@ -287,8 +318,13 @@ static void stall_turn(struct standby *s, uint64_t now_ms)
 
 void standby_turn_end(struct standby *s, uint64_t now_ms)
 {
-    probe_turn_end(&s->probe);
+    doubt_judge(s);
+    order_check(s, now_ms);
     switchover_check(s);
+    doubt_turn(s, now_ms);
+    s->probe.is_promoting = standby_is_promoting(s);
+    s->probe.timeline_in_doubt = s->doubt.sent.number;
+    probe_turn_end(&s->probe);
     log_receiver_turn_end(&s->log_receiver, standby_may_follow_members(s), standby_is_fenced(s));
     group_check_turn_end(&s->group_check, s->state == STANDBY_FOLLOWING);
     if (s->job.is_running)
@@ -321,6 +357,7 @@ void standby_init(struct standby *s, const struct role_config *config)
     s->config = config;
     s->late_join.config = s->group_check.config = config;
     s->change = (struct role_change){ .config = config, .on_failure = on_role_change_failure };
+    s->doubt.sent = node_record_of(config->node)->sent;
     s->needs_rescan = true;
     s->stalled_ms = UINT64_MAX;
     s->opened_ms = s->progress_ms = s->responded_ms = io_now_ms(config->io);
@@ -392,6 +429,7 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
         s->promotion.applied_index = node_machine_state(s->config->node)->applied.index;
     }
     s->promotion.state = PROMOTION_REQUESTED;
+    s->promotion.order = order_begin(io_now_ms(s->config->io));
     caller_keep(s, &request->caller);
     probe_refresh(&s->probe);
     error_clear(&s->promotion.refusal);
@@ -403,6 +441,11 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     if (request->fence.index > s->promotion.fence.index ||
         (request->fence.index == 0 && request->without_archive))
         s->promotion.fence = request->fence;
+}
+
+void standby_renew(struct standby *s)
+{
+    order_renew(&s->promotion.order, io_now_ms(s->config->io));
 }
 
 /* ---- status ---- */
@@ -441,6 +484,7 @@ struct standby_status standby_status(const struct standby *s)
         .refusal = standby_is_promoting(s) && s->state == STANDBY_INCONSISTENT
                        ? HASH_MISMATCH_TEXT
                        : s->promotion.refusal.message,
+        .timeline_in_doubt = s->doubt.head.is_own ? 0 : s->doubt.sent.number,
         .is_checking =
             s->dry_run.is_requested || s->dry_run.is_running || s->group_check.is_checking,
         .check_error = error_is_set(&s->dry_run.check_error) ? s->dry_run.check_error.message

@@ -26,13 +26,14 @@ struct standby_status {
     uint64_t silent_ms; /* how long the repository has been silent (silence.h); 0: it is not */
     bool is_promoted;   /* it is reading the rest of the archive before it forms a cluster */
     const char *member; /* the peer URL of the member that it follows; "": none */
-    const char *members_error; /* why it follows no member; "": it does, or is not trying */
-    const char *last_error;    /* why it cannot follow the archive; "": it can */
-    bool lacks_key;            /* that error is about --backup-keys, not the repository */
-    uint64_t lease_wait_ms;    /* until the old cluster's lease expires; 0: it is not waiting */
-    const char *refusal;       /* why its last promotion was abandoned; "": it was not */
-    bool is_checking;          /* standby_check_promotion has no result yet */
-    const char *check_error;   /* the last result of that check; "": it passed */
+    const char *members_error;  /* why it follows no member; "": it does, or is not trying */
+    const char *last_error;     /* why it cannot follow the archive; "": it can */
+    bool lacks_key;             /* that error is about --backup-keys, not the repository */
+    uint64_t lease_wait_ms;     /* until the old cluster's lease expires; 0: it is not waiting */
+    const char *refusal;        /* why its last promotion was abandoned; "": it was not */
+    uint32_t timeline_in_doubt; /* a record that it has sent, and that may yet be stored; 0: none */
+    bool is_checking;           /* standby_check_promotion has no result yet */
+    const char *check_error;    /* the last result of that check; "": it passed */
     struct heartbeat check_heartbeat; /* the cluster's newest, according to that check */
 };
 struct standby_status standby_status(const struct standby *s);
@@ -61,8 +62,10 @@ struct standby_promotion {
  * group. If another standby was promoted first, this one keeps following. Fails if the
  * standby has diverged from the cluster.
  *
- * There is no cancellation. A switchover is aborted by the old cluster, whose record then competes
- * with this standby's (state/machine/succession.h). */
+ * Until its timeline record is stored, the promotion depends on standby_renew (order.h). A
+ * switchover is aborted by the old cluster, whose record then competes with this standby's
+ * (state/machine/succession.h). */
 void standby_promote(struct standby *s, const struct standby_promotion *promotion);
+void standby_renew(struct standby *s);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "backup/format/heartbeat.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "server/node/min_point.h"
 #include "server/standby/internal.h"
 #include "state/members/epoch.h"
@@ -24,17 +25,30 @@ void succeed_view_update(struct standby *s, const char *instead_of)
                                        .epoch = node_lineage(node)->epoch,
                                        .requested_index = s->promotion.applied_index,
                                        .fence_index = fence_index,
-                                       .without_archive = s->promotion.archive_timeout_ms == 0 };
+                                       .without_archive = s->promotion.archive_timeout_ms == 0,
+                                       .sent = s->doubt.sent };
     snprintf(s->view.instead_of, sizeof s->view.instead_of, "%s", instead_of);
 }
 
-/* Only the operator can know that another standby will never come up. This standby's own record is
- * that of an attempt that a restart has ended. */
+/* A standby gets another ID with each new copy of its data. */
+static bool is_own(const struct promotion_view *v, const struct timeline_record *record)
+{
+    return record->epoch != v->epoch && (record->writer_id == v->standby_id ||
+                                         (v->sent.number != 0 && record->epoch == v->sent.epoch));
+}
+
+/* Only the operator can know that another standby will never come up. This standby's own record may
+ * fork off before entries that it has applied since, and is then followed by another. */
 static bool is_overridden(const struct promotion_view *v, const struct timeline_record *record)
 {
-    return v->is_active &&
-           (record->writer_id == v->standby_id ||
-            (v->instead_of[0] != '\0' && strcmp(record->writer, v->instead_of) == 0));
+    if (is_own(v, record))
+        return v->is_active || v->sent.number != 0;
+    return v->is_active && v->instead_of[0] != '\0' && strcmp(record->writer, v->instead_of) == 0;
+}
+
+static void head_note(struct standby *s, const struct timeline_record *current)
+{
+    s->doubt.found = (struct seen_head){ current->number, is_own(&s->view, current) };
 }
 
 /* A promotion that replaces one whose cluster never archived anything continues that one's parent,
@@ -49,6 +63,7 @@ enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
     if (!timelines_current(r, s->cluster_id, &target, error) ||
         !timeline_keys_check(&target, error))
         return ARCHIVE_CURSOR_FAILED;
+    head_note(s, &target);
     if (target.epoch != s->own.epoch && is_overridden(&s->view, &target) &&
         (!timelines_end_find(r, &target, &end, error) ||
          (end.is_empty && timelines_parent(r, &target, error) == FETCH_FAILED)))
@@ -87,6 +102,7 @@ static bool head_read(struct standby *s, struct timeline_head *ret_head)
         return false;
     if (error_is_set(&ret_head->unreadable))
         return error_set(&s->job.error, "%s", ret_head->unreadable.message);
+    head_note(s, &ret_head->current);
     return ret_head->current.history == s->own.history ||
            error_set(&s->job.error,
                      "the current timeline does not belong to this standby's history");
@@ -124,61 +140,112 @@ static bool repository_check(struct standby *s, const struct timeline_record *cu
 /* An earlier attempt whose response was lost counts only if no entry has been applied since. */
 static bool is_stored(const struct standby *s, const struct timeline_record *current)
 {
-    return current->epoch == s->successor.record.epoch &&
-           current->writer_id == s->view.standby_id &&
+    return current->epoch == s->successor.record.epoch && is_own(&s->view, current) &&
            current->parent_index == s->successor.record.parent_index;
 }
 
 /* Within a group, the highest epoch wins (initial_member.c), so this one is chosen to be above that
- * of the current record, and of any promotion without one. */
-static bool record_run(struct repository_job *job)
+ * of the current record, and of any promotion without one. Any of the attempts at one number may be
+ * the one that is stored, so they share an epoch. */
+static uint64_t epoch_choose(const struct standby *s, const struct timeline_head *head)
+{
+    const struct promotion_view *v = &s->view;
+    if (v->sent.number == timelines_next(head, s->successor.known) &&
+        head->current.epoch >= v->epoch && v->sent.epoch > head->current.epoch)
+        return v->sent.epoch;
+    uint64_t epoch = max_u64(head->current.epoch, v->epoch);
+    return epoch_of(epoch_far_after(epoch_first_term(epoch), s->successor.random));
+}
+
+static bool make_run(struct repository_job *job)
 {
     struct standby *s = job->options.owner;
-    struct timeline_record *record = &s->successor.record;
     struct timeline_head head;
     if (!head_read(s, &head))
         return false;
-    if (!is_stored(s, &head.current)) {
-        if (!succeed_check(&s->view, &head.current, &s->verdict))
-            return true;
-        if (!repository_check(s, &head.current, &s->verdict))
-            return false;
-        if (error_is_set(&s->verdict)) /* after a failure, the promotion may do without a record */
-            return !s->view.without_archive || error_set(&job->error, "%s", s->verdict.message);
-        uint64_t epoch = head.current.epoch > s->view.epoch ? head.current.epoch : s->view.epoch;
-        record->epoch = epoch_of(epoch_far_after(epoch_first_term(epoch), s->successor.random));
-        s->record_epoch = record->epoch;
-        if (!successor_complete(&s->successor, job->repository, &head, &job->error) ||
-            !timelines_append(job->repository, record, &job->error) || !head_read(s, &head))
-            return false;
-    } else {
+    s->is_recorded = is_stored(s, &head.current);
+    if (s->is_recorded) {
         s->successor.wait_ms = head.current.lease_ms;
+        return true;
     }
+    if (!succeed_check(&s->view, &head.current, &s->verdict))
+        return true;
+    if (!repository_check(s, &head.current, &s->verdict))
+        return false;
+    if (error_is_set(&s->verdict)) /* after a failure, the promotion may do without a record */
+        return !s->view.without_archive || error_set(&job->error, "%s", s->verdict.message);
+    s->successor.record.epoch = epoch_choose(s, &head);
+    return successor_complete(&s->successor, job->repository, &head, &job->error);
+}
+
+static bool send_run(struct repository_job *job)
+{
+    struct standby *s = job->options.owner;
+    struct timeline_head head;
+    if (!s->doubt.may_send)
+        return true;
+    bool ok = timelines_append(job->repository, &s->successor.record, &job->error);
+    s->doubt.was_sent = ok || !repository_put_was_refused(job->repository);
+    if (!ok || !head_read(s, &head))
+        return false;
     s->is_recorded = is_stored(s, &head.current);
     return true;
 }
 
-/* If another writer took the number, the next attempt judges that record. A switchover has fenced
- * the old cluster, so it need not wait for a lease. */
-static void record_done(struct repository_job *job, bool ok)
+void succeed_fail(struct standby *s, const char *why)
 {
-    struct standby *s = job->options.owner;
+    s->cannot_record = true;
+    s->empty_polls = 0; /* the old cluster may archive more before the next attempt */
+    standby_fail(s, why);
+}
+
+/* A switchover has fenced the old cluster, so it need not wait for a lease. Returns true if the
+ * promotion still needs a record. */
+static bool outcome_handle(struct standby *s, bool ok)
+{
     if (!standby_is_promoting(s) || s->next_role.promotion.first_term != 0)
-        return; /* the promotion has ended, or continued without this job */
-    s->cannot_record = !ok;
+        return false; /* the promotion has ended, or continued without this job */
     if (!ok) {
-        s->empty_polls = 0; /* the old cluster may archive more before the next attempt */
-        standby_fail(s, job->error.message);
+        succeed_fail(s, s->job.error.message);
     } else if (error_is_set(&s->verdict)) {
         standby_refuse(s, s->verdict.message);
     } else if (s->is_recorded) {
+        s->cannot_record = false;
         s->next_role.promotion.first_term = epoch_first_term(s->successor.record.epoch);
         if (s->view.fence_index == 0 && s->successor.wait_ms > 0) {
             LOG_INFOF("waiting for the lease of the old cluster to expire",
                       log_number("ms", s->successor.wait_ms));
             s->promotion.lease_end_ms = io_now_ms(s->config->io) + s->successor.wait_ms;
         }
+    } else {
+        return true;
     }
+    return false;
+}
+
+/* The job may have outlasted its promotion, in which case another one must judge the chain again.
+ */
+static void make_done(struct repository_job *job, bool ok)
+{
+    struct standby *s = job->options.owner;
+    if (s->promotion_empty_polls > 0 && outcome_handle(s, ok))
+        doubt_send_prepare(s, &s->successor.record);
+}
+
+/* If another writer took the number, the next attempt judges that record. */
+static void send_done(struct repository_job *job, bool ok)
+{
+    struct standby *s = job->options.owner;
+    if (!s->doubt.was_sent)
+        doubt_send_cancel(s);
+    IGNORE(outcome_handle(s, ok), "the next turn makes another record");
+}
+
+void succeed_send_begin(struct standby *s)
+{
+    s->view.sent = s->doubt.sent;
+    s->doubt.was_sent = false;
+    repository_job_begin(&s->job, send_run, send_done);
 }
 
 static void job_prepare(struct standby *s, const char *instead_of)
@@ -192,18 +259,17 @@ void succeed_begin(struct standby *s)
 {
     const struct role_config *config = s->config;
     struct timeline_record *record = &s->successor.record;
-    uint64_t attempted = record->epoch;
     job_prepare(s, s->promotion.instead_of);
     successor_prepare(
         &s->successor, config->io, config->node, membership_by_name(config->group, config->name),
         timeline_id_text(&s->cursor.timeline).text, node_machine_state(config->node)->applied);
     s->successor.known = s->own.timeline;
-    record->epoch = attempted;
+    record->epoch = s->doubt.sent.epoch;
     record->reason = EPOCH_PROMOTION;
     record->first_revision += s->next_role.promotion.bumps ? (int64_t)SUCCESSION_REVISION_BUMP : 0;
     s->is_recorded = false;
     error_clear(&s->verdict);
-    repository_job_begin(&s->job, record_run, record_done);
+    repository_job_begin(&s->job, make_run, make_done);
 }
 
 /* ---- the dry run ---- */

@@ -73,6 +73,13 @@ struct promotion_plan {
     struct promotion_point point;
 };
 
+/* A timeline record that a standby may have sent for its promotion (server/standby/doubt.c). */
+struct sent_record {
+    uint32_t number; /* 0: none */
+    uint64_t epoch;
+    struct raft_pos fence; /* of a switchover; zero: none */
+};
+
 /* The cluster that a node has left. Its flags may name it as the only initial member, and that
  * cluster no longer dials it, so without this it would bootstrap a second one. */
 struct former_cluster {
@@ -103,6 +110,7 @@ struct node_record {
 
     struct assignment assigned;      /* STATE_ADMITTED and STATE_REJOINING */
     struct promotion_plan promotion; /* STATE_PROMOTED */
+    struct sent_record sent;         /* STATE_STANDBY */
     struct former_cluster former;
     struct lineage_pos min_point; /* server/node/min_point.h */
     enum node_caught_up caught_up;

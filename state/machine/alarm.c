@@ -126,7 +126,7 @@ static enum machine_err moved_change(struct machine_write *w, const Holdfastpb__
     } else if (reply && machine_alarm_is_on(&w->m->alarms, 0, MACHINE_ALARM_MOVED)) {
         reply->error = ETCD_E_DISARM_FENCE;
     }
-    return r->is_on ? succession_fence_raise(w, r->member_id) : MACHINE_OK;
+    return r->is_on ? succession_fence_raise(w, r->member_id, r->is_switchover) : MACHINE_OK;
 }
 
 enum machine_err machine_apply_alarm(struct machine_write *w, const Holdfastpb__Command *command,

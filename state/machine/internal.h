@@ -112,7 +112,8 @@ enum machine_err succession_on_bump(struct machine_write *w, const Holdfastpb__B
 enum machine_err succession_on_restore(struct machine_write *w) MUST_USE;
 
 /* Raises the fence at the operator's request. */
-enum machine_err succession_fence_raise(struct machine_write *w, uint64_t member) MUST_USE;
+enum machine_err succession_fence_raise(struct machine_write *w, uint64_t member,
+                                        bool is_switchover) MUST_USE;
 enum machine_err succession_fence_lift(struct machine_write *w) MUST_USE;
 
 /* Clears the alarms of removed members, or all but READONLY if this entry starts a new cluster. */

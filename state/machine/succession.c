@@ -19,14 +19,22 @@ enum {
     AT_FENCE_RANDOM = AT_FENCE_INDEX + 8,
     AT_SUPERSEDES = AT_FENCE_RANDOM + 8,
     AT_SUCCESSOR = AT_SUPERSEDES + 4,
-    AT_CHAIN = AT_SUCCESSOR + 4,
+    AT_ORDER_INDEX = AT_SUCCESSOR + 4,
+    AT_SENT = AT_ORDER_INDEX + 8,
+    AT_CHAIN = AT_SENT + 4,
     AT_REASON = AT_CHAIN + EPOCH_SET_BYTES,
     AT_FLAGS = AT_REASON + 1,
     AT_FENCE_REASON = AT_FLAGS + 1,
     ROW_BYTES_MAX = AT_FENCE_REASON + FENCE_REASON_BYTES - 1,
     UNNUMBERED_ROW_BYTES = 33, /* from before timelines had numbers; it is replaced */
 };
-enum { FLAG_RESTORED = 1, FLAG_LIFT_REQUESTED = 2, FLAG_DIVERGED = 4 };
+enum {
+    FLAG_RESTORED = 1,
+    FLAG_LIFT_REQUESTED = 2,
+    FLAG_DIVERGED = 4,
+    FLAG_LAPSED = 8,
+    FLAG_SWITCHOVER = 16,
+};
 
 static const uint8_t row_key[1] = { 0 };
 
@@ -55,7 +63,11 @@ bool succession_load(struct succession *s, struct slice row)
                    .random = get_le64(row.data + AT_FENCE_RANDOM),
                    .successor = get_le32(row.data + AT_SUCCESSOR),
                    .is_lift_requested = row.data[AT_FLAGS] & FLAG_LIFT_REQUESTED,
-                   .supersedes = get_le32(row.data + AT_SUPERSEDES) },
+                   .supersedes = get_le32(row.data + AT_SUPERSEDES),
+                   .has_lapsed = row.data[AT_FLAGS] & FLAG_LAPSED,
+                   .is_switchover = row.data[AT_FLAGS] & FLAG_SWITCHOVER,
+                   .order_index = get_le64(row.data + AT_ORDER_INDEX),
+                   .sent = get_le32(row.data + AT_SENT) },
     };
     slice_copy_text(s->fence.reason,
                     slice_of(row.data + AT_FENCE_REASON, row.size - AT_FENCE_REASON));
@@ -90,11 +102,15 @@ static enum machine_err row_write(struct machine_write *w)
     put_le64(row + AT_FENCE_RANDOM, s->fence.random);
     put_le32(row + AT_SUPERSEDES, s->fence.supersedes);
     put_le32(row + AT_SUCCESSOR, s->fence.successor);
+    put_le64(row + AT_ORDER_INDEX, s->fence.order_index);
+    put_le32(row + AT_SENT, s->fence.sent);
     epoch_set_encode(&s->chain, row + AT_CHAIN);
     row[AT_REASON] = (uint8_t)s->reason;
     row[AT_FLAGS] =
         (uint8_t)((s->is_restored ? FLAG_RESTORED : 0) | (s->has_diverged ? FLAG_DIVERGED : 0) |
-                  (s->fence.is_lift_requested ? FLAG_LIFT_REQUESTED : 0));
+                  (s->fence.is_lift_requested ? FLAG_LIFT_REQUESTED : 0) |
+                  (s->fence.has_lapsed ? FLAG_LAPSED : 0) |
+                  (s->fence.is_switchover ? FLAG_SWITCHOVER : 0));
     memcpy(row + AT_FENCE_REASON, s->fence.reason, reason_bytes);
     return machine_row_put(w, MACHINE_TABLE_REPL_SLOTS, slice_of(row_key, sizeof row_key),
                            slice_of(row, AT_FENCE_REASON + reason_bytes));
@@ -138,7 +154,7 @@ enum machine_err succession_on_term(struct machine_write *w, uint64_t random)
     s->lineage.epoch = epoch;
     s->lineage.unrecorded++;
     s->first_revision = w->m->state.revision;
-    s->is_restored = s->has_diverged = false;
+    s->is_restored = s->has_diverged = s->fence.is_switchover = false;
     enum machine_err err = replication_slots_end(w, 0);
     return err == MACHINE_OK ? row_write(w) : err;
 }
@@ -168,24 +184,29 @@ enum machine_err succession_on_restore(struct machine_write *w)
 
 /* ---- the fence ---- */
 
-static enum machine_err fence_raise(struct machine_write *w, uint64_t member)
+/* Any other fence may be all that stops a second primary, so a switchover does not inherit it. */
+static enum machine_err fence_raise(struct machine_write *w, uint64_t member, bool is_switchover)
 {
     struct fence *fence = &w->m->succession.fence;
+    fence->is_switchover = is_switchover && (fence->index == 0 || fence->is_switchover);
     fence->index = w->entry.pos.index;
-    fence->is_lift_requested = false;
+    if (fence->is_switchover)
+        fence->order_index = fence->index;
+    fence->is_lift_requested = fence->has_lapsed = false;
     fence->supersedes = 0;
     enum machine_err err = machine_alarm_raise_moved(w, member);
     return err == MACHINE_OK ? row_write(w) : err;
 }
 
-enum machine_err succession_fence_raise(struct machine_write *w, uint64_t member)
+enum machine_err succession_fence_raise(struct machine_write *w, uint64_t member,
+                                        bool is_switchover)
 {
     struct fence *fence = &w->m->succession.fence;
     if (fence->successor == 0)
         snprintf(fence->reason, sizeof fence->reason,
                  "a switchover or promotion has stopped this cluster's writes. If it was "
                  "interrupted, run `holdfastctl unfence`");
-    return fence_raise(w, member);
+    return fence_raise(w, member, is_switchover);
 }
 
 enum machine_err succession_fence_lift(struct machine_write *w)
@@ -216,23 +237,48 @@ enum machine_err machine_apply_fence(struct machine_write *w, const Holdfastpb__
         return MACHINE_OK;
     s->fence.successor = r->successor;
     s->fence.random = r->random;
+    if (r->successor >= s->fence.sent)
+        s->fence.sent = 0;
     snprintf(s->fence.reason, sizeof s->fence.reason, "%s", r->reason);
     enum machine_err err = r->divergence ? divergence_record(w, r->divergence) : MACHINE_OK;
-    return err == MACHINE_OK ? fence_raise(w, r->member_id) : err;
+    return err == MACHINE_OK ? fence_raise(w, r->member_id, false) : err;
 }
 
 /* A cluster that has never been archived has no standbys, so nothing competes with it. */
-enum machine_err machine_apply_unfence(struct machine_write *w, const Holdfastpb__Command *command,
-                                       struct command_reply *reply)
+static enum machine_err lift_request(struct machine_write *w, uint32_t supersedes)
 {
     struct fence *fence = &w->m->succession.fence;
-    (void)reply;
-    if (fence->index == 0)
-        return MACHINE_OK;
     if (w->m->repl_slots.count == 0 && fence->successor == 0)
         return succession_fence_lift(w);
     fence->is_lift_requested = true;
-    fence->supersedes = command->unfence->supersedes;
+    fence->has_lapsed = false;
+    fence->supersedes = fence->index != 0 ? supersedes : 0;
+    fence->order_index = w->entry.pos.index;
+    return row_write(w);
+}
+
+/* A lapse leaves fence.index alone, so that a record which is in doubt can still lift the fence. */
+enum machine_err machine_apply_unfence(struct machine_write *w, const Holdfastpb__Command *command,
+                                       struct command_reply *reply)
+{
+    const Holdfastpb__Unfence *r = command->unfence;
+    struct fence *fence = &w->m->succession.fence;
+    (void)reply;
+    if (r->step == HOLDFASTPB__UNFENCE__STEP__REQUEST)
+        return lift_request(w, r->supersedes);
+    if (r->step == HOLDFASTPB__UNFENCE__STEP__RENEW &&
+        (fence->is_lift_requested || fence->is_switchover)) {
+        fence->order_index = w->entry.pos.index;
+    } else if (r->step == HOLDFASTPB__UNFENCE__STEP__SEND && fence->is_lift_requested) {
+        fence->sent = r->number;
+    } else if (r->step == HOLDFASTPB__UNFENCE__STEP__LAPSE && fence->is_lift_requested &&
+               r->order_index == fence->order_index) {
+        fence->is_lift_requested = false;
+        fence->supersedes = 0;
+        fence->has_lapsed = true;
+    } else {
+        return MACHINE_OK;
+    }
     return row_write(w);
 }
 
@@ -253,6 +299,8 @@ enum machine_err machine_apply_adopt_timeline(struct machine_write *w,
         return err;
     s->lineage.timeline = r->number;
     s->lineage.unrecorded = 0;
+    if (r->number >= s->fence.sent)
+        s->fence.sent = 0;
     s->chain = epoch_set_decode(r->chain.data, r->chain.len);
     return s->fence.index <= r->applied_index ? succession_fence_lift(w) : row_write(w);
 }
@@ -301,5 +349,24 @@ struct slice succession_fence_command(const struct fence_order *order,
     fence.reason = (char *)(uintptr_t)order->reason; /* packing does not modify it */
     fence.divergence = order->diverged_term != 0 ? &divergence : NULL;
     const Holdfastpb__Command command = PB_COMMAND(FENCE, fence, &fence);
+    return command_pack(&command, bytes);
+}
+
+struct slice succession_send_command(uint32_t number, uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX])
+{
+    Holdfastpb__Unfence unfence = HOLDFASTPB__UNFENCE__INIT;
+    unfence.step = HOLDFASTPB__UNFENCE__STEP__SEND;
+    unfence.number = number;
+    const Holdfastpb__Command command = PB_COMMAND(UNFENCE, unfence, &unfence);
+    return command_pack(&command, bytes);
+}
+
+struct slice succession_lapse_command(uint64_t order_index,
+                                      uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX])
+{
+    Holdfastpb__Unfence unfence = HOLDFASTPB__UNFENCE__INIT;
+    unfence.step = HOLDFASTPB__UNFENCE__STEP__LAPSE;
+    unfence.order_index = order_index;
+    const Holdfastpb__Command command = PB_COMMAND(UNFENCE, unfence, &unfence);
     return command_pack(&command, bytes);
 }

@@ -6,7 +6,8 @@
  *
  * A fenced cluster has been superseded, or is about to be by a switchover. It has the MOVED alarm
  * (alarm.h), which cannot be disarmed: a standby may be storing its timeline record at this very
- * moment, so only a record of this cluster that was made after the fence proves that none will.
+ * moment, so only a record of this cluster that was made after the fence proves that none will. For
+ * the same reason, the operator may request such a record from a cluster that is not fenced.
  *
  * Raft assumes that there is one copy of each member. A majority that starts from old copies of its
  * data directories breaks that assumption, and writes a second log in the same epoch. A leader that
@@ -32,6 +33,10 @@ struct fence {
     uint32_t successor; /* the timeline that the leader raised it for; 0: the operator raised it */
     bool is_lift_requested; /* by the operator, since then */
     uint32_t supersedes;    /* the timeline that the request gives up; 0: none */
+    bool has_lapsed;        /* the last request was not renewed in time */
+    bool is_switchover;     /* the leader lifts the fence once the switchover is not renewed */
+    uint64_t order_index;   /* of the last entry that made or renewed either order */
+    uint32_t sent;          /* the record that a request may have sent, while in doubt; 0: none */
     char reason[FENCE_REASON_BYTES];
 };
 
@@ -96,6 +101,13 @@ struct fence_order {
 /* Encodes the command that fences the cluster, and refuses a pending request to lift the fence. It
  * has no effect once the lineage differs from order->seen. */
 struct slice succession_fence_command(const struct fence_order *order,
+                                      uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
+
+/* Encodes the command that sets fence.sent, if the request to lift the fence is still pending. */
+struct slice succession_send_command(uint32_t number, uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
+
+/* Encodes the command that drops that request, unless it has been renewed after `order_index`. */
+struct slice succession_lapse_command(uint64_t order_index,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
 
 #endif

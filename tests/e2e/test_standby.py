@@ -196,7 +196,7 @@ def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standb
     with Bench(archived.endpoints, "put-one", "--rate", 30, "--value-bytes", 256 << 10, "--seconds", 3600,
                "--connections", 1):
         wait_until(lambda: status(standby)["header"]["revision"] > 40, "the write was not replicated")
-        urllib.request.urlopen(f"{standby.client_url}/v3/holdfast/standby", b'{"promotes": true}').close()
+        urllib.request.urlopen(f"{standby.client_url}/v3/holdfast/standby", b'{"promotes": true, "renews": true}').close()
         standby.wait_for("restarting to form a cluster")
 
 

@@ -25,7 +25,7 @@ def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository
     holdfastctl(archived.endpoints, "user", "delete", "eve")
     assert post(archived.nodes[0], "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": "MOVED"})[0] == 200
     position = status(archived.nodes[0])
-    request = {"promotes": True, "keeps_revisions": True, "fence_index": position["raftAppliedIndex"],
+    request = {"promotes": True, "renews": True, "keeps_revisions": True, "fence_index": position["raftAppliedIndex"],
                "fence_term": position["raftTerm"]}
     assert not post(standby, "/v3/holdfast/standby", request)[1].get("has_fence")
     frozen.unlink()

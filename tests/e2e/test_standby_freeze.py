@@ -170,10 +170,10 @@ def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):
     junk = plant_junk(freeze(site, tmp_path))
     token = add_eve(site)
     standby = follow(site, member)
-    assert "error" not in post(standby, "/v3/holdfast/standby", {"promotes": True}, token)
+    assert "error" not in post(standby, "/v3/holdfast/standby", {"promotes": True, "renews": True}, token)
     control(member, "user", "delete", "eve")
     junk.unlink()
-    post(standby, "/v3/holdfast/standby", {"promotes": True, "without_archive": True}, token)
+    post(standby, "/v3/holdfast/standby", {"promotes": True, "renews": True, "without_archive": True}, token)
     wait_until(lambda: "promotion refused" in standby.log or "restarting to form a cluster" in standby.log,
                "the promotion is still pending")
     assert "restarting to form a cluster" not in standby.log

@@ -158,7 +158,7 @@ def test_a_standby_does_not_carry_its_auth_state_into_a_promotion(source, reposi
         first, *others = group.start().nodes
         for node in [*source.nodes, *others]:
             node.kill()
-        urllib.request.urlopen(f"{first.client_url}/v3/holdfast/standby", b'{"promotes": true}').close()
+        urllib.request.urlopen(f"{first.client_url}/v3/holdfast/standby", b'{"promotes": true, "renews": true}').close()
         control = f"unix://{first.member_dir}/control.sock"
         wait_until(lambda: b"is waiting for a majority" in holdfastctl(
             control, "standby", "status", check=False).stdout,

@@ -261,7 +261,7 @@ def test_a_waiting_promotion_does_not_outlive_authentication(site):
     blocker = next_record(site.root)
     blocker.write_text("junk")
     connection = http.client.HTTPConnection(standby.address, standby.client_port, timeout=WAIT_S)
-    connection.request("POST", "/v3/holdfast/standby", '{"promotes": true}', {"Authorization": token})
+    connection.request("POST", "/v3/holdfast/standby", '{"promotes": true, "renews": true}', {"Authorization": token})
     with connection.getresponse() as response:
         assert response.status == 200
     control(member, "auth", "disable")

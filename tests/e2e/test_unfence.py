@@ -13,7 +13,7 @@ def fence(node):
     assert post(node, "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": "MOVED"})[0] == 200
 
 
-def test_unfence_stays_pending_until_a_record_can_be_stored(repository):
+def test_unfence_needs_a_timeline_record(repository):
     with Cluster(1, flags=["--backup-repository", repository]) as cluster:
         [node] = cluster.start().nodes
         wait_archived(cluster)
@@ -24,7 +24,7 @@ def test_unfence_stays_pending_until_a_record_can_be_stored(repository):
         assert b"holdfastctl unfence" in holdfastctl(node.endpoint, "alarm", "disarm", check=False).stderr
         with unreachable(next(pathlib.Path(repository[7:]).glob("*/timelines"))):
             pending = holdfastctl(node.endpoint, "unfence", "--timeout=1s", check=False)
-            assert pending.returncode == 1 and b"stays pending" in pending.stderr
+            assert pending.returncode == 1 and b"lapses in" in pending.stderr
         holdfastctl(node.endpoint, "unfence")
         assert accepts_writes(node.endpoint)
 

@@ -10,8 +10,10 @@
 #include "server/cluster/admit.h"
 #include "server/cluster/forming.h"
 #include "server/cluster/waiting.h"
+#include "server/monitor/endpoints.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/transition.h"
+#include "server/standby/standby.h"
 #include "state/lifecycle/run.h"
 #include "storage/disk/keyring.h"
 #include "tests/sim/check.h"
@@ -220,9 +222,13 @@ bool __wrap_peer_join_request(const char *url, struct wire_filter *filter,
 
 /* ---- daemon process ---- */
 
+/* Without an operator, a test requests a promotion once, and this stands for the running command.
+ */
 static void on_turn_end(void *owner)
 {
     struct sim_host *h = owner;
+    if (h->daemon && !h->sim->has_operator && daemon_monitor(h->daemon)->standby)
+        standby_renew(daemon_monitor(h->daemon)->api->options.standby);
     if (h->daemon)
         daemon_turn_end(h->daemon);
     if (h->daemon && !h->proc->is_dead && !h->sim->is_measured) /* the turn may have freed it */

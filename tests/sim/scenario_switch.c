@@ -2,6 +2,7 @@
  * that cannot reach the old cluster or the repository. */
 #include "maintenance.pb-c.h"
 #include "operations.pb-c.h"
+#include "server/archiver/order.h"
 #include "server/monitor/endpoints.h"
 #include "server/standby/standby.h"
 #include "tests/sim/check.h"
@@ -25,10 +26,19 @@ struct context {
     uint32_t old;          /* the first region's leader */
     struct raft_pos fence; /* where writes stopped */
     int64_t revision;      /* of the last write before that */
+    uint64_t renew_us;
 };
 
+/* Stands for an `unfence` that keeps running. */
 static void step(struct context *t)
 {
+    Holdfastpb__UnfenceRequest renewal = HOLDFASTPB__UNFENCE_REQUEST__INIT;
+    const struct node *old = sim_host_node(scenario_host(t->s, t->old));
+    renewal.renews = true;
+    if (old && node_succession(old)->fence.is_lift_requested && t->s->sim->now_us >= t->renew_us) {
+        scenario_begin(t->s, t->old, "/holdfastpb.Operations/Unfence", &renewal.base);
+        t->renew_us = t->s->sim->now_us + ORDER_RENEW_MS * 1000;
+    }
     region_turn(t->region);
     scenario_advance(t->s, STEP_MS);
 }
@@ -164,6 +174,8 @@ static void unfence(struct context *t, uint32_t supersedes)
 {
     Holdfastpb__UnfenceRequest request = HOLDFASTPB__UNFENCE_REQUEST__INIT;
     request.supersede_timeline = supersedes;
+    call(t, t->old, "/holdfastpb.Operations/Unfence", &request.base);
+    request.renews = true;
     call(t, t->old, "/holdfastpb.Operations/Unfence", &request.base);
 }
 

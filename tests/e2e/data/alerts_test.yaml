@@ -198,6 +198,29 @@ tests:
               summary: 'the cluster serves no writes or linearizable reads: its leader is waiting for the backup repository'
               runbook: docs/runbook.md#holdfastsuspended
 
+  - name: a promotion hangs, and its record is in doubt
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_promotion_pending{job="kv",instance="s1"}', values: '0 1x6 0x5'}
+      - {series: 'holdfast_switchover_pending{job="kv",instance="s1"}', values: '0x12'}
+      - {series: 'holdfast_unfence_pending{job="kv",instance="s1"}', values: '0x12'}
+      - {series: 'holdfast_timeline_record_in_doubt{job="kv",instance="s1"}', values: '0x6 2x5'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: HoldfastOperationPending
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv}
+            exp_annotations:
+              summary: 'a promotion, switchover or unfence has not finished'
+              runbook: docs/runbook.md#holdfastoperationpending
+      - eval_time: 10m
+        alertname: HoldfastTimelineRecordInDoubt
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv}
+            exp_annotations:
+              summary: 'an abandoned promotion or unfence may still take effect'
+              runbook: docs/runbook.md#holdfasttimelinerecordindoubt
+
   - name: alarms are raised
     interval: 1m
     input_series:

@@ -60,12 +60,14 @@ struct tool_result command_promote(struct world_host *h, struct promote_flags fl
         oracle_permit(o, PERMIT_SUPERSEDE, h->host->index, archive_current(h->world).number);
     o->keeps_revisions |= flags.keeps_revisions;
     h->is_being_promoted = true;
+    h->promoted_us = UINT64_MAX;
     struct tool_result r = run_at(h,
                                   flags.instead_of        ? "standby promote --instead-of"
                                   : flags.without_archive ? "standby promote --without-archive"
                                                           : "standby promote",
                                   command, patience_ms);
     h->is_being_promoted = false;
+    h->promoted_us = o->sim->now_us;
     if (r.code != 0)
         return r;
     const char *claim = strstr(r.output, "received everything up to ");
@@ -90,7 +92,9 @@ struct tool_result command_switch(struct world_host *from, struct world_host *to
     snprintf(command, sizeof command, "standby switch --from=10.0.0.%u:%d", from->host->index + 1,
              SIM_CLIENT_PORT);
     oracle_permit(o, PERMIT_PROMOTION, to->host->index, 0);
+    to->promoted_us = to->world->unfenced_us[from->site] = UINT64_MAX;
     struct tool_result r = run_at(to, "standby switch", command, patience_ms);
+    to->promoted_us = to->world->unfenced_us[from->site] = o->sim->now_us;
     if (r.code == 0 && old && writers_read(to, &state) &&
         !oracle_includes(o, state.last, old->last))
         sim_fail(o->sim, "`standby switch` succeeded, but lost write %u", old->last);
@@ -100,11 +104,19 @@ struct tool_result command_switch(struct world_host *from, struct world_host *to
 struct tool_result command_unfence(struct world_host *h, uint32_t supersedes, uint64_t patience_ms)
 {
     char command[LINE_BYTES];
-    if (supersedes == 0)
-        return run_at(h, "unfence", "unfence", patience_ms);
     snprintf(command, sizeof command, "unfence --supersede-timeline=%" PRIu32, supersedes);
-    oracle_permit(&h->world->oracle, PERMIT_SUPERSEDE, h->host->index, supersedes);
-    return run_at(h, "unfence --supersede-timeline", command, patience_ms);
+    if (supersedes != 0)
+        oracle_permit(&h->world->oracle, PERMIT_SUPERSEDE, h->host->index, supersedes);
+    h->world->unfenced_us[h->site] = UINT64_MAX;
+    struct tool_result r = run_at(h, supersedes != 0 ? "unfence --supersede-timeline" : "unfence",
+                                  command, patience_ms);
+    h->world->unfenced_us[h->site] = h->world->sim->now_us;
+    return r;
+}
+
+struct tool_result command_top(struct world_host *h)
+{
+    return run_at(h, "top", "top --once", WORLD_PATIENCE_MS);
 }
 
 struct tool_result command_disarm(struct world_host *h)

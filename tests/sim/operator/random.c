@@ -1,5 +1,6 @@
 #include "tests/sim/operator/random.h"
 
+#include "server/archiver/order.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 
@@ -280,6 +281,32 @@ static void unfence(struct action *a)
         command_unfence(h, supersedes, patience_choose(a));
 }
 
+/* The command gets nowhere, and its obstacle is removed only after the operator has left. */
+static void abandon(struct action *a)
+{
+    static const enum world_fault faults[] = { WORLD_CUT_OFF, WORLD_HUNG, WORLD_LATE_PUTS };
+    enum { PROMOTE, SWITCH, UNFENCE, COMMANDS };
+    uint32_t command = below(a, COMMANDS);
+    struct world_host *h =
+        likely_host(a, command == UNFENCE ? is_former_primary : world_is_standby);
+    enum world_fault fault = faults[below(a, sizeof faults / sizeof faults[0])];
+    if (command == SWITCH) /* its checks would refuse to begin otherwise */
+        command_switch(likely_host(a, is_primary), h, 1 + below(a, 2500));
+    WORLD_EACH_AT (peer, a->world, h->site)
+        world_fault_set(peer, fault);
+    if (command == PROMOTE)
+        command_promote(h, (struct promote_flags){ .forces = true }, 1 + below(a, OUTAGE_MS));
+    if (command == UNFENCE)
+        command_unfence(h, timeline_choose(a), 1 + below(a, OUTAGE_MS));
+    world_advance(a->world, ORDER_TTL_MS + below(a, 3 * OUTAGE_MS));
+    if (one_in(a, 3))
+        world_start(h, h->flags);
+    if (one_in(a, 3))
+        command_unfence(likely_host(a, is_primary), 0, patience_choose(a));
+    WORLD_EACH_AT (peer, a->world, h->site)
+        world_fault_set(peer, WORLD_HEALTHY);
+}
+
 static void prune(struct action *a)
 {
     archive_prune(a->world, below(a, PRUNE_WINDOW_MS));
@@ -343,6 +370,7 @@ static const struct {
     { "promote", promote, 11 },
     { "switch", switch_over, 7 },
     { "unfence", unfence, 7 },
+    { "abandon a command", abandon, 3 },
     { "prune", prune, 3 },
     { "test restore", drill, 3 },
     { "repository fault or pause", fault, 11 },

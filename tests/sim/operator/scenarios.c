@@ -1,6 +1,8 @@
 /* Scripted mistakes of an operator. The oracle does the checking, as it does for the random one. */
 #include <stdio.h>
 
+#include "operations.pb-c.h"
+#include "server/archiver/order.h"
 #include "server/node/min_point.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
@@ -443,6 +445,163 @@ static void test_record_late(struct scenario_run *s)
     end(w, SECOND);
 }
 
+/* ---- abandoned commands ---- */
+
+enum { LAPSE_MS = ORDER_TTL_MS + ORDER_RENEW_MS + 2000, TRY_MS = 3000 };
+
+static void expect_headline(struct world_host *h, const char *text, bool is_expected)
+{
+    const char *output = command_top(h).output;
+    scenario_expect(h->world->run, (strstr(output, text) != NULL) == is_expected,
+                    "`top` on %s %s \"%s\": %s", h->host->name, is_expected ? "lacks" : "has", text,
+                    output);
+}
+
+/* The standby polls the member, which therefore reports on it. */
+static struct world *begin_streaming(struct scenario_run *s)
+{
+    return world_open(s, &(const struct world_shape){ { 1, 1, 1 }, .streams = true });
+}
+
+static void promotion_abandon(struct world *w, enum world_fault fault)
+{
+    world_advance(w, TRY_MS);
+    world_fault_set(&w->hosts[SECOND], fault);
+    command_promote(&w->hosts[SECOND], (struct promote_flags){ .forces = true }, TRY_MS);
+    expect_headline(&w->hosts[FIRST], "Pending: standby", true);
+    world_advance(w, LAPSE_MS);
+}
+
+static void test_promotion_lapses(struct scenario_run *s)
+{
+    struct world *w = begin_streaming(s);
+    promotion_abandon(w, s->sim->options.seed % 2 ? WORLD_CUT_OFF : WORLD_HUNG);
+    expect_headline(&w->hosts[FIRST], "Pending", false);
+    expect_headline(&w->hosts[FIRST], "In doubt", false);
+    world_heal(w);
+    end(w, FIRST);
+}
+
+/* As if they had waited in the socket of a paused process, long after their commands. */
+static void test_orders_unrenewed(struct scenario_run *s)
+{
+    Holdfastpb__StandbyRequest promotion = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    Holdfastpb__UnfenceRequest unfence = HOLDFASTPB__UNFENCE_REQUEST__INIT;
+    struct world *w = begin(s, false);
+    promotion.promotes = true;
+    scenario_begin(s, SECOND, "/holdfastpb.Operations/Standby", &promotion.base);
+    world_advance(w, LAPSE_MS);
+    scenario_expect(s, archive_current(w).number == 1, "the standby was promoted");
+    promote(w);
+    world_advance(w, LAPSE_MS);
+    unfence.supersede_timeline = archive_current(w).number;
+    scenario_begin(s, FIRST, "/holdfastpb.Operations/Unfence", &unfence.base);
+    world_advance(w, LAPSE_MS);
+    end(w, SECOND);
+}
+
+static struct world *begin_in_doubt(struct scenario_run *s, enum world_fault fault)
+{
+    struct world *w = begin_streaming(s);
+    promotion_abandon(w, fault);
+    world_start(&w->hosts[SECOND], w->hosts[SECOND].flags);
+    world_advance(w, TRY_MS);
+    expect_headline(&w->hosts[FIRST], "In doubt: standby", true);
+    expect_headline(&w->hosts[SECOND], "In doubt: standby", true);
+    return w;
+}
+
+static void test_doubt_completes(struct scenario_run *s)
+{
+    struct world *w = begin_in_doubt(s, WORLD_LATE_PUTS);
+    world_heal(w);
+    world_advance(w, DECISION_MS);
+    end(w, SECOND);
+}
+
+static void test_doubt_cancelled(struct scenario_run *s)
+{
+    struct world *w = begin_in_doubt(s, WORLD_LATE_PUTS);
+    if (s->sim->options.seed % 2)
+        scenario_block(s, FIRST, SECOND); /* it then learns of that from the repository */
+    expect_success(w, command_unfence(&w->hosts[FIRST], 0, WORLD_PATIENCE_MS));
+    expect_headline(&w->hosts[FIRST], "In doubt", false);
+    world_advance(w, DECISION_MS);
+    expect_headline(&w->hosts[SECOND], "In doubt", false);
+    world_heal(w);
+    end(w, FIRST);
+}
+
+/* The first kind of failure may have stored the record, and the second is a refusal. */
+static void test_doubt_stands(struct scenario_run *s)
+{
+    bool is_refused = s->sim->options.seed % 2;
+    struct world *w = begin_streaming(s);
+    fake_repository_trap(s->sim->fake_repository,
+                         is_refused ? FAKE_REPOSITORY_FULL : FAKE_REPOSITORY_FILTERED,
+                         "/timelines/");
+    promotion_abandon(w, WORLD_HEALTHY);
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_HEALTHY, "");
+    world_advance(w, LAPSE_MS);
+    expect_headline(&w->hosts[FIRST], "In doubt: standby", !is_refused);
+    scenario_expect(s, archive_current(w).number == 1, "the record was sent again");
+    promote(w);
+    end(w, SECOND);
+}
+
+static void test_switch_abandoned(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    struct world_host *from = &w->hosts[FIRST];
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_FILTERED, "/timelines/");
+    command_switch(from, &w->hosts[SECOND], ORACLE_HEARTBEAT_TIMEOUT_MS);
+    expect_headline(from, "Pending: a switchover", true);
+    world_stop(&w->hosts[SECOND], false);
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_HEALTHY, "");
+    if (s->sim->options.seed % 2)
+        world_start(from, from->flags);
+    world_advance(w, LAPSE_MS);
+    world_start(&w->hosts[SECOND], w->hosts[SECOND].flags);
+    end(w, FIRST);
+}
+
+static struct world *begin_unfence_abandoned(struct scenario_run *s, enum world_fault fault)
+{
+    struct world *w = begin(s, false);
+    promote(w);
+    world_fault_set(&w->hosts[FIRST], fault);
+    command_unfence(&w->hosts[FIRST], archive_current(w).number, 2 * TRY_MS);
+    expect_headline(&w->hosts[FIRST], "Pending: `unfence`", true);
+    world_advance(w, LAPSE_MS);
+    return w;
+}
+
+static void test_unfence_lapses(struct scenario_run *s)
+{
+    struct world *w =
+        begin_unfence_abandoned(s, s->sim->options.seed % 2 ? WORLD_CUT_OFF : WORLD_HUNG);
+    expect_headline(&w->hosts[FIRST], "Pending", false);
+    world_heal(w);
+    end(w, SECOND);
+}
+
+static void test_unfence_in_doubt(struct scenario_run *s)
+{
+    bool is_cancelled = s->sim->options.seed % 2;
+    struct world *w = begin_unfence_abandoned(s, WORLD_LATE_PUTS);
+    world_start(&w->hosts[FIRST], w->hosts[FIRST].flags);
+    world_advance(w, TRY_MS);
+    expect_headline(&w->hosts[FIRST], "In doubt: `unfence`", true);
+    if (is_cancelled)
+        expect_success(w, command_unfence(&w->hosts[SECOND], 0, WORLD_PATIENCE_MS));
+    world_heal(w);
+    world_advance(w, DECISION_MS);
+    expect_headline(&w->hosts[FIRST], "In doubt", false);
+    end(w, is_cancelled ? SECOND : FIRST);
+}
+
+/* ---- demotion ---- */
+
 /* The member has not flushed since long before its epoch, which never had a timeline. */
 static void test_demoted_alone(struct scenario_run *s)
 {
@@ -540,6 +699,22 @@ const struct scenario scenarios_of_operators[] = {
       test_record_lost, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "record-late", "a standby keeps following the archive until it has stored its record",
       test_record_late, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "promotion-lapses", "an abandoned promotion does not depose the primary later",
+      test_promotion_lapses, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "orders-unrenewed", "a request that no command renews has no effect", test_orders_unrenewed,
+      .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "doubt-completes", "a record that appears late completes its promotion, even after a restart",
+      test_doubt_completes, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "doubt-cancelled", "`unfence` on the primary takes the number of a record that is in doubt",
+      test_doubt_cancelled, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "doubt-stands", "an absent record stays in doubt, and only a new command sends it again",
+      test_doubt_stands, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "switch-abandoned", "the old cluster rolls an abandoned switchover back",
+      test_switch_abandoned, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "unfence-lapses", "an abandoned `unfence` does not depose the successor later",
+      test_unfence_lapses, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "unfence-in-doubt", "its record completes it if it appears, unless the successor is first",
+      test_unfence_in_doubt, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "demoted-alone", "`standby lost` omits what a demoted member has from an earlier epoch",
       test_demoted_alone, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "demotion-interrupted", "a member that crashes just before it becomes a standby tries again",

@@ -182,6 +182,7 @@ void world_advance(struct world *w, uint64_t for_ms)
             supervise(h);
         writers_turn(w);
         liveness_check(w);
+        orders_check(w);
         uint64_t step_us = w->sim->now_us + STEP_MS * 1000;
         if (w->sim->now_us < end_us)
             sim_run_until(w->sim, step_us < end_us ? step_us : end_us);
@@ -324,6 +325,8 @@ void world_fault_set(struct world_host *h, enum world_fault fault)
     if (fault == h->fault || host->sim->has_failed)
         return;
     sim_trace_line(host->sim, "fault of %s: %s", host->name, names[fault]);
+    if (h->fault == WORLD_PAUSED)
+        h->resumed_us = host->sim->now_us;
     if (h->fault == WORLD_SLOW)
         h->delayed_us = host->sim->now_us + FAKE_REPOSITORY_DELAY_US_MAX;
     h->healthy_us = fault != WORLD_HEALTHY ? UINT64_MAX : max_u64(host->sim->now_us, h->delayed_us);

@@ -65,6 +65,9 @@ struct world_host {
     bool is_unseen;        /* it has been cut off ever since it was wiped, and was not forced */
     uint64_t delayed_us;   /* until then, calls that began while it was slow may be under way */
     uint64_t wiped_us;
+    uint64_t resumed_us;  /* from its last pause */
+    uint64_t promoted_us; /* the end of the last command to promote it; UINT64_MAX: it is running */
+    uint64_t unblocked_us; /* since when it has been able to roll a switchover back */
     /* Its client. */
     uint32_t write;     /* in flight; 0: none */
     uint64_t write_us;  /* when the next one is due */
@@ -78,7 +81,8 @@ struct world {
     struct world_shape shape;
     struct world_host hosts[SIM_NODES_MAX];
     uint32_t host_count;
-    uint32_t heads[WORLD_SITES]; /* the newest write that each site's clients know */
+    uint32_t heads[WORLD_SITES];       /* the newest write that each site's clients know */
+    uint64_t unfenced_us[WORLD_SITES]; /* like promoted_us, for `unfence` and `standby switch` */
     bool is_writing;
     struct tally tally;
     struct oracle oracle;
@@ -162,6 +166,7 @@ struct tool_result command_promote(struct world_host *h, struct promote_flags fl
 struct tool_result command_switch(struct world_host *from, struct world_host *to,
                                   uint64_t patience_ms);
 struct tool_result command_unfence(struct world_host *h, uint32_t supersedes, uint64_t patience_ms);
+struct tool_result command_top(struct world_host *h);
 struct tool_result command_disarm(struct world_host *h);
 struct tool_result command_lost(struct world *w);
 
@@ -170,6 +175,11 @@ struct tool_result command_lost(struct world *w);
 /* Ends all faults, and follows the tools' messages until one cluster serves and archives writes.
  * Then demotes all others, and accounts for every acknowledged write. */
 void recovery_finish(struct world *w);
+
+/* ---- orders.c ---- */
+
+/* Fails the run if an abandoned command has an effect that it must not have. Call at every step. */
+void orders_check(struct world *w);
 
 /* ---- liveness.c ---- */
 

@@ -128,7 +128,8 @@ const struct ctl_command ctl_standby_promote_command = {
         "The standby applies the rest of the archive and forms a cluster with the other\n"
         "standbys in its --initial-cluster, a majority of which must be reachable. The revision\n"
         "is bumped by 1,000,000,000, because clients may have seen revisions that were lost.\n"
-        "If standbys in several regions are promoted, only the first promotion succeeds.",
+        "If standbys in several regions are promoted, only the first promotion succeeds. A\n"
+        "promotion that has not stored its timeline record lapses 15 s after this command ends.",
     .examples = "holdfastctl standby promote --endpoints s1:2379",
     .is_action = true,
     .run = standby_promote_run,

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "server/archiver/order.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cluster/fence.h"
 #include "tools/ctl/migrate/source.h"
@@ -41,8 +42,11 @@ static enum promotion_phase standby_phase(struct promotion *p, const Holdfastpb_
         p->since_ms = clock_now_ms();
     if (r->header->revision >= p->last.revision)
         p->last = standby_received_of(r);
+    p->timeline_in_doubt = r->timeline_in_doubt;
     if (r->refusal[0] != '\0')
         return because(p, PROMOTION_FAILED, r->refusal);
+    if (!r->is_promoted && r->timeline_in_doubt != 0)
+        return because(p, PROMOTION_STUCK, "the standby restarted while it was sending its record");
     if (!r->is_promoted)
         return because(p, p->has_restarted ? PROMOTION_UNREACHABLE : PROMOTION_FAILED,
                        "the standby restarted before the promotion completed, and is still a "
@@ -91,10 +95,12 @@ static enum promotion_phase member_phase(struct promotion *p, const struct ctl *
 static enum promotion_phase phase_find(struct promotion *p)
 {
     CTL_ARENA(arena);
-    static const Holdfastpb__StandbyRequest query = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    Holdfastpb__StandbyRequest query = HOLDFASTPB__STANDBY_REQUEST__INIT;
     struct ctl_error why;
     const struct ctl *ctl = p->chosen;
+    query.renews = !p->is_abandoned;
     Holdfastpb__StandbyResponse *r = standby_call(ctl, &query, &arena, &why);
+    query.renews = false;
     if (!r && p->group->args.endpoint_count > 1)
         r = standby_call(ctl = p->group, &query, &arena, &why);
     enum promotion_phase phase = PROMOTION_UNREACHABLE;
@@ -106,8 +112,10 @@ static enum promotion_phase phase_find(struct promotion *p)
     } else if (r->is_standby) {
         phase = standby_phase(p, r);
     } else if (r->awaits_group) {
+        p->timeline_in_doubt = 0;
         phase = because(p, PROMOTION_FORMING, standby_waiting_message);
     } else {
+        p->timeline_in_doubt = 0;
         p->has_auth = r->has_auth;
         phase = member_phase(p, ctl);
     }
@@ -125,6 +133,30 @@ void promotion_poll(struct promotion *p)
 
 /* ---- waiting ---- */
 
+/* Says what becomes of a promotion that the command stops waiting for. Returns false. */
+static bool give_up(struct promotion *p)
+{
+    const struct error why = p->why.cause;
+    if (p->phase == PROMOTION_FORMING || p->phase == PROMOTION_UNREACHABLE)
+        return ctl_fail(&p->why, CTL_EXIT_ERROR,
+                        "the promotion has not completed, but continues if its timeline record "
+                        "was stored: %s",
+                        why.message);
+    if (p->timeline_in_doubt != 0)
+        return ctl_fail(&p->why, CTL_EXIT_ERROR,
+                        "the promotion is in doubt: timeline record %" PRIu32
+                        " was sent without a response, and completes it if it is ever stored. Run "
+                        "this command again, or cancel it with `holdfastctl unfence` on the old "
+                        "cluster: %s",
+                        p->timeline_in_doubt, why.message);
+    if (p->phase == PROMOTION_FAILED)
+        return false;
+    return ctl_fail(&p->why, CTL_EXIT_ERROR,
+                    "the promotion has not completed, and lapses in %d s unless its timeline "
+                    "record is stored by then (see `standby status`): %s",
+                    ORDER_TTL_MS / 1000, why.message);
+}
+
 /* An archive that fails intermittently makes the first two phases alternate, so the whole wait has
  * a limit too. That starts again while the standby replays changes, unless the archive has failed.
  */
@@ -141,24 +173,20 @@ bool promotion_wait(struct promotion *p)
             end_ms = p->since_ms + 3 * STANDBY_TIMEOUT_MS;
         if (!is_lease &&
             (now_ms > p->since_ms + STANDBY_TIMEOUT_MS || now_ms > end_ms + p->lease_ms))
-            return ctl_fail(&p->why, CTL_EXIT_ERROR,
-                            "the promotion has not completed, but stays pending: %s",
-                            p->why.cause.message);
+            return give_up(p);
         if (!(explained >> p->phase & 1) && (is_lease || now_ms >= p->since_ms + EXPLAIN_MS)) {
             explained |= 1u << p->phase;
             if (is_lease)
                 printf("Waiting %" PRIu64 " s for the lease of the old cluster to expire.\n",
                        (p->lease_ms + 999) / 1000);
             else
-                printf("Still waiting: %s.\nInterrupting this command does not cancel the "
-                       "promotion.\n",
-                       p->why.cause.message);
+                printf("Still waiting: %s.\n", p->why.cause.message);
             fflush(stdout);
         }
         clock_sleep_ms(STANDBY_POLL_MS);
     }
     if (p->phase != PROMOTION_SERVING)
-        return false;
+        return give_up(p);
     output_id(p->group->result, "cluster_id", p->cluster_id);
     output_int(p->group->result, "start_revision", p->revision);
     output_bool(p->group->result, "has_timeline_record", p->has_record);

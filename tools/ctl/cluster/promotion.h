@@ -25,9 +25,11 @@ struct promotion {
     uint64_t since_ms;    /* when that phase began, or the standby last received a change */
     struct ctl_error why; /* it is not complete, unless the phase is PROMOTION_SERVING */
     struct standby_received last;
+    bool is_abandoned; /* the caller may set this */
     bool has_restarted;
-    uint64_t lease_ms;  /* how long it had to wait for the lease; 0: there was none */
-    bool requires_auth; /* the standby rejects clients while authentication is disabled */
+    uint32_t timeline_in_doubt; /* as last reported */
+    uint64_t lease_ms;          /* how long it had to wait for the lease; 0: there was none */
+    bool requires_auth;         /* the standby rejects clients while authentication is disabled */
     /* Of the new cluster. */
     uint64_t cluster_id;
     int64_t revision;
@@ -42,7 +44,7 @@ Holdfastpb__StandbyResponse *promotion_begin(struct promotion *p,
                                              Holdfastpb__StandbyRequest *request,
                                              struct arena *arena);
 
-/* Updates the phase. */
+/* Updates the phase, and renews the promotion unless `is_abandoned`. */
 void promotion_poll(struct promotion *p);
 
 /* Polls until the phase is final or has lasted too long, and prints what a long wait is for.

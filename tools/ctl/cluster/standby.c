@@ -124,6 +124,12 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
                r->archive_silent_ms / 1000);
     if (r->lacks_auth)
         puts(standby_no_auth_message);
+    if (r->is_promoted)
+        puts("a promotion is pending");
+    else if (r->timeline_in_doubt != 0)
+        printf("a promotion is in doubt: timeline record %" PRIu32 " completes it if it is ever "
+               "stored; cancel it with `holdfastctl unfence` on the primary\n",
+               r->timeline_in_doubt);
     if (r->refusal[0] != '\0')
         printf("promotion refused: %s\n", r->refusal);
 }

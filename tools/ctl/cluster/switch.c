@@ -2,11 +2,13 @@
  *
  * The command fences the old cluster, and promotes the standby once that has the fence. To abort,
  * it asks the old cluster to lift the fence. Both sides then try to store the next timeline record,
- * and only one can, so an abort is safe at any moment and needs no contact with the standby. */
+ * and only one can, so an abort is safe at any moment and needs no contact with the standby. The
+ * old cluster aborts in the same way if the command stops renewing the fence (order.h). */
 #include <inttypes.h>
 
 #include "backup/format/heartbeat.h"
 #include "raft/types.h"
+#include "server/archiver/order.h"
 #include "state/members/epoch.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/region.h"
@@ -22,7 +24,9 @@ struct switchover {
     struct ctl standby;
     struct client *client; /* of the source */
     const char *from;
-    bool was_fenced;       /* before this command, which then does not lift the fence */
+    bool was_fenced;       /* before this command */
+    bool keeps_fence;      /* that was not a switchover's fence, so this command does not lift it */
+    uint64_t renew_ms;     /* when the fence is due for renewal */
     struct raft_pos fence; /* where writes stopped */
     bool is_promoted;      /* the request may have reached the standby */
     struct promotion promotion;
@@ -43,6 +47,7 @@ static bool source_check(struct switchover *s, struct ctl_error *ret_error)
                       ", but --from refers to cluster %016" PRIx64,
                       r->header->cluster_id, fence->header->cluster_id);
     s->was_fenced = ok && fence->is_fenced;
+    s->keeps_fence = s->was_fenced && !fence->is_switchover;
     return ok;
 }
 
@@ -168,20 +173,34 @@ static bool writes_stop(struct switchover *s, struct ctl_error *ret_error)
 {
     CTL_ARENA(arena);
     Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
-    struct client_error why;
-    int64_t revision;
-    printf("Stopping writes on the old cluster. If this command is interrupted, run it again, or "
-           "abort with:\n    holdfastctl --endpoints %s unfence\n",
-           s->from);
+    Holdfastpb__SwitchoverRequest fence = HOLDFASTPB__SWITCHOVER_REQUEST__INIT;
+    if (!s->keeps_fence)
+        printf("Stopping writes on the old cluster. If this command is interrupted, the switchover "
+               "completes, or rolls back after %d s.\n",
+               ORDER_TTL_MS / 1000);
     fflush(stdout);
-    if (!ctl_writes_stop(s->client, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why))
-        return ctl_error_of_call(&why, ret_error);
+    s->renew_ms = clock_now_ms() + ORDER_RENEW_MS;
+    if (!ctl_ask(s->client, &client_switchover, &fence.base, &arena, ret_error))
+        return false;
     const Holdfastpb__LogPositionResponse *r =
         ctl_ask(s->client, &client_log_position, &request.base, &arena, ret_error);
     if (!r)
         return false;
     s->fence = (struct raft_pos){ .term = r->header->raft_term, .index = r->index };
     return true;
+}
+
+/* An old cluster that does not respond must not hold up the promotion again and again. */
+static void fence_renew(struct switchover *s)
+{
+    CTL_ARENA(arena);
+    Holdfastpb__SwitchoverRequest request = HOLDFASTPB__SWITCHOVER_REQUEST__INIT;
+    struct ctl_error ignored;
+    request.renews = true;
+    if (clock_now_ms() >= s->renew_ms)
+        s->renew_ms = ctl_ask(s->client, &client_switchover, &request.base, &arena, &ignored)
+                          ? clock_now_ms() + ORDER_RENEW_MS
+                          : UINT64_MAX;
 }
 
 static Holdfastpb__StandbyRequest request_at_fence(const struct switchover *s)
@@ -194,7 +213,7 @@ static Holdfastpb__StandbyRequest request_at_fence(const struct switchover *s)
 }
 
 /* The rest of the group receives the promoted standby's log. */
-static bool fence_wait(const struct switchover *s, struct ctl_error *ret_error)
+static bool fence_wait(struct switchover *s, struct ctl_error *ret_error)
 {
     const Holdfastpb__StandbyRequest request = request_at_fence(s);
     uint64_t end_ms = clock_now_ms() + STANDBY_TIMEOUT_MS;
@@ -205,6 +224,7 @@ static bool fence_wait(const struct switchover *s, struct ctl_error *ret_error)
             return false;
         if (r->has_fence)
             return true;
+        fence_renew(s);
     }
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
                     "the standby did not receive the last changes: writes stopped at log index "
@@ -228,6 +248,8 @@ static bool promotion_run(struct switchover *s, struct ctl_error *ret_error)
         promotion_poll(p);
         if (p->phase == PROMOTION_FORMING || p->phase == PROMOTION_SERVING)
             return true;
+        if (p->phase == PROMOTION_PENDING)
+            fence_renew(s);
         is_waiting =
             p->phase != PROMOTION_FAILED &&
             clock_now_ms() < (p->phase == PROMOTION_PENDING ? end_ms : p->since_ms + STUCK_MS);
@@ -252,6 +274,7 @@ static bool abort_is_too_late(struct switchover *s)
     struct ctl_error why;
     enum ctl_unfence_result result = CTL_UNFENCE_UNKNOWN;
     uint64_t end_ms = clock_now_ms() + STANDBY_TIMEOUT_MS;
+    s->promotion.is_abandoned = true;
     puts("The switchover is not making progress. Trying to abort it.");
     fflush(stdout);
     for (; result == CTL_UNFENCE_UNKNOWN && clock_now_ms() < end_ms;
@@ -271,17 +294,18 @@ static bool abort_is_too_late(struct switchover *s)
     else
         fprintf(s->source.errors,
                 "Warning: the switchover could not be aborted: %s\nNo write is lost, and only one "
-                "of the two clusters can become the primary. To find out which, run:\n"
+                "of the two clusters can become the primary. The old one rolls back automatically "
+                "once it can, unless the standby has won. To find out which, run:\n"
                 "    holdfastctl --endpoints %s unfence\n",
                 why.cause.message, s->from);
     return false;
 }
 
-/* Returns whether the switchover continues after all. An earlier fence is left alone, since it may
+/* Returns whether the switchover continues after all. Another fence is left alone, since it may
  * be that of a promotion without a timeline record. */
 static bool failure_handle(struct switchover *s)
 {
-    if (!s->was_fenced)
+    if (!s->keeps_fence)
         return abort_is_too_late(s);
     if (s->promotion.phase == PROMOTION_UNREACHABLE)
         return true; /* it may be restarting as a member */
@@ -380,8 +404,10 @@ const struct ctl_command ctl_standby_switch_command = {
     .summary = "Performs a planned switchover to a standby, without losing writes",
     .details =
         "Checks that a majority of the standbys is ready, stops writes on the primary, waits\n"
-        "for a standby to catch up, and promotes it. To abort, run `unfence`. Without a context\n"
-        "that lists both regions, --endpoints is the standby, and --from is the primary.",
+        "for a standby to catch up, and promotes it. If interrupted, it completes or rolls back\n"
+        "automatically. Without a context that lists both regions, --endpoints is the standby, "
+        "and\n"
+        "--from is the primary.",
     .examples = "holdfastctl standby switch --endpoints s1:2379 --from n1:2379,n2:2379,n3:2379",
     .is_action = true,
     .run = standby_switch_run,

@@ -167,6 +167,52 @@ Test(succession, only_a_record_made_after_the_fence_lifts_it)
     cr_assert_eq(state()->fence.index, 0);
 }
 
+static void switchover_begin(void)
+{
+    uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX];
+    Holdfastpb__AlarmChange alarm = HOLDFASTPB__ALARM_CHANGE__INIT;
+    alarm.type = MACHINE_ALARM_MOVED;
+    alarm.is_on = alarm.is_switchover = true;
+    const Holdfastpb__Command command = PB_COMMAND(ALARM, alarm, &alarm);
+    apply(slice_of(bytes, holdfastpb__command__pack(&command, bytes)));
+}
+
+Test(succession, only_the_fence_of_a_switchover_may_be_lifted_unasked)
+{
+    adopt("", "a", 0, 1, 0);
+    switchover_begin();
+    switchover_begin();
+    cr_assert(state()->fence.is_switchover);
+    moved_change(true); /* standby promote --force */
+    cr_assert_not(state()->fence.is_switchover);
+    switchover_begin();
+    cr_assert_not(state()->fence.is_switchover);
+    adopt("a", "a", 0, 2, applied_index());
+    switchover_begin();
+    elect(EPOCH_TERMS, 0);
+    cr_assert(state()->fence.index != 0 && !state()->fence.is_switchover);
+}
+
+Test(succession, a_record_stays_in_doubt_after_its_request_has_lapsed)
+{
+    uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX];
+    adopt("", "a", 0, 1, 0);
+    moved_change(true);
+    unfence(0);
+    uint64_t first = applied_index();
+    unfence(0);
+    apply(succession_lapse_command(first, bytes));
+    cr_assert(state()->fence.is_lift_requested, "it had been repeated");
+    apply(succession_send_command(2, bytes));
+    uint64_t made = applied_index();
+    apply(succession_lapse_command(state()->fence.order_index, bytes));
+    cr_assert(!state()->fence.is_lift_requested && state()->fence.has_lapsed);
+    apply(succession_send_command(3, bytes));
+    cr_assert_eq(state()->fence.sent, 2);
+    adopt("a", "a", 0, 2, made);
+    cr_assert(state()->fence.index == 0 && state()->fence.sent == 0);
+}
+
 Test(succession, an_outdated_verdict_raises_no_fence)
 {
     adopt("", "a", 0, 1, 0);

@@ -1,0 +1,72 @@
+/* An order ends with its command (server/archiver/order.h): no timeline record is sent for one that
+ * was abandoned long ago, and an abandoned switchover does not leave the cluster fenced. */
+#include "backup/format/fetch.h"
+#include "server/archiver/order.h"
+#include "tests/sim/fake_repository.h"
+#include "tests/sim/operator/world.h"
+
+enum {
+    LAPSE_US = (ORDER_TTL_MS + 3000) * 1000, /* the last renewal may have been under way */
+    RESUME_US = 50000,                       /* a paused job may have been about to send */
+    ROLLBACK_US = LAPSE_US + 10000000,
+};
+
+static bool is_recent(const struct world_host *h, uint64_t ordered_us)
+{
+    uint64_t now_us = h->world->sim->now_us;
+    return ordered_us == UINT64_MAX || (ordered_us != 0 && now_us < ordered_us + LAPSE_US) ||
+           now_us < h->resumed_us + RESUME_US;
+}
+
+/* A promotion whose record has appeared may need another, for the entries that came in between. */
+static bool follows_own_record(const struct world_host *h, uint32_t number)
+{
+    struct timeline_record record;
+    struct error error;
+    struct repository *r = fake_repository_reader_open(h->world->sim->fake_repository);
+    enum fetch_err err = fetch_record(r, h->world->oracle.cluster_id, number - 1, &record, &error);
+    repository_close(r);
+    return err == FETCH_OK ? strcmp(record.writer, h->host->name) == 0
+                           : h->world->oracle.has_lost_records;
+}
+
+static void record_check(struct world_host *h, const struct node *node, uint32_t number)
+{
+    struct world *w = h->world;
+    if (world_is_standby(h) && !is_recent(h, h->promoted_us)) {
+        tally_add(&w->tally, "order: completed after its record had appeared");
+        if (!follows_own_record(h, number))
+            sim_fail(w->sim, "%s sent timeline record %u for an abandoned promotion", h->host->name,
+                     number);
+    } else if (!world_is_standby(h) && node_succession(node)->fence.sent == number &&
+               !node_succession(node)->fence.is_switchover &&
+               !is_recent(h, w->unfenced_us[h->site])) {
+        sim_fail(w->sim, "%s sent timeline record %u for an abandoned `unfence`", h->host->name,
+                 number);
+    }
+}
+
+static void switchover_check(struct world_host *h, const struct node *node)
+{
+    struct world *w = h->world;
+    bool can_roll_back = node && !world_is_standby(h) && node_leads(node) &&
+                         node_succession(node)->fence.is_switchover &&
+                         h->healthy_us <= w->sim->now_us && !w->oracle.has_lost_records &&
+                         w->unfenced_us[h->site] != UINT64_MAX;
+    if (!can_roll_back)
+        h->unblocked_us = w->sim->now_us;
+    else if (w->sim->now_us > h->unblocked_us + ROLLBACK_US)
+        sim_fail(w->sim, "%s has neither completed nor rolled back an abandoned switchover",
+                 h->host->name);
+}
+
+void orders_check(struct world *w)
+{
+    WORLD_EACH (h, w) {
+        const struct node *node = sim_host_node(h->host);
+        if (node && h->host->record_sent != 0)
+            record_check(h, node, h->host->record_sent);
+        h->host->record_sent = 0;
+        switchover_check(h, node);
+    }
+}
