@@ -173,7 +173,7 @@ def test_a_switch_that_cannot_store_its_record_is_rolled_back(archived, standby,
     assert accepts_writes(standby.endpoint) and not accepts_writes(archived.endpoints)
 
 
-def test_a_rollback_keeps_the_fence_of_an_earlier_switch(archived, standby, repository):
+def test_an_abandoned_switch_is_rolled_back(archived, standby, repository):
     record_blocker(standby, repository)
     standby.start().wait_ready()
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
@@ -182,7 +182,15 @@ def test_a_rollback_keeps_the_fence_of_an_earlier_switch(archived, standby, repo
             assert first.poll() is None
         first.kill()
     standby.kill()
+    wait_until(lambda: accepts_writes(archived.endpoints), "the old cluster is still fenced")
+
+
+def test_a_rollback_keeps_any_other_fence(archived, standby, repository):
+    """It may be that of a promotion without a timeline record."""
+    record_blocker(standby, repository)
     standby.start().wait_ready()
+    urllib.request.urlopen(f"{archived.nodes[0].client_url}/v3/maintenance/alarm",
+                           b'{"action": "ACTIVATE", "alarm": "MOVED"}').close()
     output = failed_switch(archived, standby)
     assert "still rejects writes" in output and "rolled back" not in output
     assert not accepts_writes(archived.endpoints)
