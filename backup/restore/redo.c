@@ -192,6 +192,7 @@ static size_t readers_init(struct reader readers[REDO_HANDLES_MAX],
 struct revision_source {
     int64_t revision;
     struct entry_header header;
+    struct slice payload;
 };
 
 struct redo {
@@ -328,7 +329,7 @@ static bool entry_redo(struct redo *p, const struct entry_header *header, struct
     p->result.wall_ms = header->wall_ms;
     time_track(p, header->wall_ms);
     if (p->sources != NULL && replay_state(p->replay)->revision > before)
-        p->sources[p->source_count++] = (struct revision_source){ before + 1, *header };
+        p->sources[p->source_count++] = (struct revision_source){ before + 1, *header, payload };
     return true;
 }
 
@@ -369,7 +370,8 @@ static bool changes_walk(struct redo *p, struct kv_view *view)
             return error_set(p->error, "the replayed state cannot be read");
         while (found && p->sources[at].revision < record.mod.main)
             at++;
-        if (found && !p->options->on_change(p->options->owner, &record, &p->sources[at].header))
+        if (found && !p->options->on_change(p->options->owner, &record, &p->sources[at].header,
+                                            p->sources[at].payload))
             p->is_over = true;
     }
     return true;

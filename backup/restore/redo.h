@@ -49,7 +49,7 @@ void plan_warn(const struct catalog *catalog, const struct plan *plan,
 /* Receives one change of a key, and the entry that caused it. The slices are valid during the
  * call. */
 typedef bool redo_change_fn(void *owner, const struct kv_record *change,
-                            const struct entry_header *entry);
+                            const struct entry_header *entry, struct slice payload);
 
 enum { REDO_HANDLES_MAX = 16 };
 

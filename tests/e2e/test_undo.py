@@ -1,28 +1,20 @@
-"""`holdfastctl undo` against a model: random incidents, interleaved with good writes."""
+"""`holdfastctl undo` on a real server. tests/unit/tools/ctl/undo has a larger model of its rules."""
 
 import base64
 import contextlib
 import json
 import math
 import random
-import re
 import subprocess
 
 import pytest
 
 from harness.backup import wait_archived
-from harness.cluster import HOLDFASTCTL, Cluster, free_ports, holdfastctl, run, wait_until
+from harness.cluster import HOLDFASTCTL, Cluster, free_ports, holdfastctl, wait_until
 from harness.faults import FAST, SlowLink
 from harness.rpc import Client, pb, prefix_end, txn
 
 WORDS = "the quorum of members will elect a new leader when this one is lost and every write survives".split()
-DAMAGE = {
-    "random": lambda r: r.randbytes(r.randint(16, 200)),
-    "base64": lambda r: base64.b64encode(r.randbytes(r.randint(32, 200))),
-    "empty": lambda r: b"",
-    "constant": lambda r: b"undefined",
-    "deleted": lambda r: None,
-}
 
 
 class World:
@@ -76,6 +68,12 @@ class World:
     def undo(self, *words):
         return json.loads(holdfastctl(self.cluster.endpoints, *self.command(*words), "-w", "json").stdout)
 
+    def undo_partly(self, *words):
+        """Returns the reason for each revision that is left alone."""
+        done = holdfastctl(self.cluster.endpoints, *self.command(*words), "-w", "json", check=False)
+        assert done.returncode == 1 and b"not reverted" in done.stderr, done.stderr
+        return {left["revision"]: left["reason"] for left in json.loads(done.stdout)["left_alone"]}
+
     def error(self, *words):
         result = holdfastctl(self.cluster.endpoints, *self.command(*words), check=False)
         assert result.returncode != 0
@@ -88,8 +86,8 @@ class World:
 
 
 @contextlib.contextmanager
-def world_of(url):
-    with Cluster(1, [*FAST, "--bcrypt-cost=4", *([f"--backup-repository={url}"] if url else [])]) as cluster:
+def world_of(url, *flags):
+    with Cluster(1, [*FAST, *flags, "--bcrypt-cost=4", *([f"--backup-repository={url}"] if url else [])]) as cluster:
         cluster.start()
         if url:
             wait_archived(cluster)
@@ -103,75 +101,126 @@ def world():
         yield running
 
 
-def test_random_changes_of_one_user(tmp_path):
+def model_undo(history, state):
+    """Reverts `state`, given (user, old values) for each atomic write. Returns whether no loss is left."""
+    kept, is_complete = set(), True
+    for user, old in reversed(history):
+        is_loss = user == "job" and any(value is not None and not key.startswith(b"index/") for key, value in old.items())
+        if is_loss and not kept & old.keys():
+            state.update(old)
+        else:
+            kept |= old.keys()
+            is_complete &= not is_loss
+    return is_complete
+
+
+def test_random_transactions_among_good_writes(tmp_path):
     with world_of(f"file://{tmp_path}") as world:
         world.enable_auth()
         r = world.random
-        for round_number in range(12):
-            prefix = b"round-%d/" % round_number
-            keys = world.fill(prefix, r.choice([3, 40, 250]))
-            first = world.write("job", {keys[0]: None})
-            for _ in range(r.choice([5, 200])):
-                existing = [key for key in keys if world.expected[key] is not None]  # the job may recreate its victims
-                victims = r.sample(existing, min(len(existing), r.choice([1, 1, 1, 30])))
-                world.write("job", {key: r.choice([*DAMAGE.values(), lambda _: world.text()])(r) for key in victims})
-                world.write("app", {r.choice(keys): r.choice([None, world.text(), world.text()])})
+        for number in range(8):
+            prefix, history = b"round-%d/" % number, []
+            rows = sorted(world.fill(prefix, r.choice([10, 250])))
+            keys = rows + world.fill(b"index/" + prefix, 20) + [prefix + b"new-%d" % i for i in range(5)]
+            first = world.write("job", {rows[0]: None})
+            history.append(("job", {rows[0]: world.expected[rows[0]]}))
+            for step in range(r.choice([5, 150])):
+                user = "app" if r.random() < number % 4 / 8 else "job"
+                if r.random() < 0.1:
+                    victims = rows[r.randrange(len(rows)):][:8]
+                    world.send(pb.DeleteRangeRequest(key=victims[0], range_end=victims[-1] + b"\0"), user)
+                    history += [(user, {key: world.live[key]}) for key in victims if world.live[key] is not None]
+                    world.live.update(dict.fromkeys(victims))
+                    continue
+                changes = {key: r.choice([None, b"%d" % step]) for key in r.sample(keys, r.choice([1, 2, 5]))}
+                history.append((user, {key: world.live.get(key) for key in changes if changes[key] or world.live.get(key)}))
+                world.write(user, changes)
             if r.random() < 0.5:
                 world.send(pb.CompactionRequest(revision=world.revision()))
-            words = "--prefix", prefix.decode(), "--since", first, "--by=job", "--yes"
-            world.undo(*words)
-            world.check(prefix)
-            assert round_number % 4 or world.undo(*words)["keys_restored"] == 0
-        world.check(b"round-")
+            is_complete = model_undo(history, world.live)
+            world.expected = dict(world.live)
+            words = world.command("--prefix", prefix.decode(), "--since", first, "--by=job", "--yes")
+            for _ in range(1 + (number < 2)):
+                done = holdfastctl(world.cluster.endpoints, *words, check=False)
+                assert done.returncode == (not is_complete) and b"Restored" in done.stdout, done
+                world.check(b"round-")
+                world.check(b"index/")
 
 
-@pytest.mark.parametrize("damage", DAMAGE)
-def test_an_incident_among_edits_by_the_same_user(world, damage):
-    r = world.random
-    keys, others = world.fill(b"forum/a/"), world.fill(b"forum/b/")
-    for key in r.sample(keys, len(keys)):
-        world.write("job", {key: DAMAGE[damage](r)})
-        if r.random() < 0.2:
-            world.write("app", {r.choice(keys + others + [b"forum/a/new"]): world.text()})
-    wait_until(lambda: world.undo()["incidents"])
-    world.write("app", {keys[0]: b"written since"})
-    result = world.undo(1, "--yes")
-    world.check(b"forum/")
-    assert {"key": base64.b64encode(keys[0]).decode(), "reason": "changed since"} in result["left_alone"]
-    assert world.undo(1, "--yes")["keys_restored"] == 0
-    assert [incident["state"] for incident in world.undo()["incidents"]] == ["resolved"]
+def test_incidents_are_undone_together_and_resolved_only_if_nothing_is_left(world):
+    keys = world.fill(b"a/") + world.fill(b"b/")
+    index = world.fill(b"index/", 2000)
+    for number, prefix in enumerate([b"a/", b"b/"], 1):
+        revisions = [world.write("job", {key: None} | {index[keys.index(key)]: None} if key.endswith(b"/7") else {key: None})
+                     for key in keys if key.startswith(prefix)]
+        wait_until(lambda: [i["state"] != "ongoing" for i in world.undo()["incidents"]] == [True] * number)
+    world.write("job", {index[107]: b"written since"})
+    assert world.undo_partly(1, 2, "--yes") == {revisions[7]: "changed since"}
+    assert "resolved" not in [incident["state"] for incident in world.undo()["incidents"]]
+    world.write("app", {b"b/7": world.expected[b"b/7"], index[107]: world.expected[index[107]]})
+    assert world.undo(1, 2, "--yes")["keys_same"] == 202
+    assert [incident["state"] for incident in world.undo()["incidents"]][:2] == ["resolved"] * 2
+    for prefix in b"a/", b"b/", b"index/":
+        world.check(prefix)
 
 
-def test_tokens_and_locks_among_an_incident_are_left_alone(world):
-    r = world.random
-    keys = world.fill(b"users/")
-    world.write("app", {b"users/token": base64.b64encode(r.randbytes(60))})
-    for i, key in enumerate(keys):
-        world.write("job", {key: DAMAGE["base64"](r) if i % 2 else None})
-        if i == 50:
-            world.write("app", {b"users/token": base64.b64encode(r.randbytes(60)), b"users/lock": b"held"})
-            world.write("app", {b"users/lock": None})
-    wait_until(lambda: world.undo()["incidents"])
-    result = world.undo(1, "--yes")
-    assert (result["keys_edited"], result["keys_temporary"]) == (1, 1)
-    world.check(b"users/")
+def test_the_operators_choices():
+    with world_of("", "--max-txn-ops=10", "--max-request-bytes=20000") as world:
+        lease = int(holdfastctl(world.cluster.endpoints, "lease", "grant", "600").stdout.split()[1], 16)
+        for i in range(12):
+            world.write("app", {b"k/many/%d" % i: b"old", b"k/some/%d" % i: b"old"})
+        for key in b"k/large/1", b"k/large/2":
+            world.write("app", {key: world.random.randbytes(15000)})
+        world.client.put(b"k/lock", b"held", lease=lease)
+        world.expected[b"k/lock"] = b"held"
+        ranges = [pb.DeleteRangeRequest(key=b"k/%s/" % name, range_end=b"k/%s0" % name) for name in (b"some", b"many")]
+        many = world.send(txn(success=ranges)).header.revision
+        large = world.write("job", {b"k/large/1": b"", b"k/large/2": b""})
+        created = world.write("job", {b"k/new": b"new"})
+        leased = world.client.put(b"k/lock", b"stolen", lease=lease).header.revision
+        words = "--prefix=k/", "--since", many, "--yes"
+        left = {many: "too large for one transaction", large: "too large for one transaction",
+                created: "only created keys", leased: "had a lease"}
+        assert world.undo_partly(*words, "--dry-run") == world.undo_partly(*words) == left and world.revision() == leased
+        assert world.undo_partly(*words, "--split").keys() == {created, leased}
+        assert [left["revision"] for left in world.undo(*words, "--split", "--with-leased")["left_alone"]] == [created]
+        assert world.undo(*words, "--split", "--with-leased", "--with-created")["keys_restored"] == 1
+        world.check(b"k/")
+        assert world.client.range(b"k/lock").kvs[0].lease == lease
 
 
-@pytest.mark.parametrize("has_users", [False, True])
-def test_losses_beside_an_incident_are_reported_with_their_remedy(tmp_path, has_users):
+def test_a_range_deletion_is_told_from_a_transaction(tmp_path):
     with world_of(f"file://{tmp_path}") as world:
-        if has_users:
-            world.enable_auth()
-        orders, others = world.fill(b"shop/orders/"), world.fill(b"shop/it's $(false)/", 1000)
-        for changes in {others[0]: None}, *({key: None} for key in orders), {others[500]: b""}:
-            world.write("job", changes)
-        wait_until(lambda: world.undo()["incidents"])
-        done = holdfastctl(world.cluster.endpoints, *world.command(1, "--yes", *["--by=job"] * has_users), check=False)
-        assert done.returncode == has_users and b" 2 more keys" in done.stderr
-        remedy = re.search("too: holdfastctl undo (.*)", done.stdout.decode())[1]
-        run(["bash", "-c", f'"$@" {remedy}', "-", HOLDFASTCTL, "--endpoints", world.cluster.endpoints, *world.command("--yes")])
-        world.check(b"shop/")
-        assert world.undo(1, "--yes")["keys_nearby"] == 0
+        small, large, rows = world.fill(b"small/", 3), world.fill(b"large/", 200), world.fill(b"rows/", 3)
+        revisions = [world.client.delete(prefix, range_end=prefix_end(prefix)).header.revision for prefix in (b"small/", b"large/")]
+        world.write("job", dict.fromkeys(rows))
+        until = world.revision()
+        world.write("app", {small[0]: b"new", large[0]: b"new", rows[0]: b"new"})
+        words = "--prefix=", "--since", revisions[0], "--until", until, "--yes"
+        world.undo_partly(*words, "--repository=")
+        world.check(b"large/")
+        assert world.client.keys(b"small/") == [b"0"]
+        world.undo_partly(*words)
+        world.check(b"small/")
+        assert world.client.keys(b"rows/") == [b"0"]
+        world.undo_partly(*words, "--repository=", "--split")
+        world.check(b"rows/")
+
+
+def test_keys_outside_the_prefix_need_permission(world):
+    world.fill(b"k/", 2)
+    world.fill(b"other/", 1)
+    since = world.write("job", {b"k/0": None, b"other/0": None})
+    world.write("job", {b"k/1": None})
+    world.enable_auth()
+    for words in "user add ann:secret", "role add k", "user grant-role ann k", "role grant-permission k readwrite k/ --prefix":
+        holdfastctl(world.cluster.endpoints, *world.flags, *words.split())
+    world.flags = ["--user=ann:secret"]
+    assert "must read all keys" in world.error("--prefix=k/", "--since", since, "--yes")
+    holdfastctl(world.cluster.endpoints, "--user=root:secret", "role", "grant-permission", "k", "read", "", "--prefix")
+    assert world.undo_partly("--prefix=k/", "--since", since, "--yes") == {since: "rejected by the server"}
+    world.flags = ["--user=root:secret"]
+    assert world.undo("--prefix=k/", "--since", since, "--yes")["keys_restored"] == 2
 
 
 def test_a_job_that_strikes_again_is_reported_again(world):
@@ -187,15 +236,15 @@ def test_a_job_that_strikes_again_is_reported_again(world):
 
 def test_writes_during_the_question_are_kept(world):
     keys = world.fill(b"k/", 3)
-    words = "--prefix=k/", "--since", world.write("job", dict.fromkeys(keys))
-    assert "--yes" in world.error(*words) and world.undo(*words, "--dry-run")["keys_missing"] == 3
+    words = "--prefix=k/", "--since", min(world.write("job", {key: None}) for key in keys)
+    assert "--yes" in world.error(*words) and world.undo(*words, "--dry-run")["keys_pending"] == 3
     with subprocess.Popen([HOLDFASTCTL, "--endpoints", world.cluster.endpoints, *world.command(*words)],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         while process.stdout.read(1) not in b"?":
             pass
         world.write("app", {keys[0]: b"new", keys[1]: b"brief"})
         world.write("app", {keys[1]: None})
-        assert b"Restored  1 of 3 keys" in process.communicate(b"y\n")[0] and process.returncode == 0
+        assert b"Restored  1 of 3 keys" in process.communicate(b"y\n")[0] and process.returncode == 1
     world.check(b"k/")
 
 
@@ -221,14 +270,15 @@ class Tripwire(SlowLink):
 @pytest.mark.smoke
 def test_writes_between_the_last_read_and_the_put_are_kept(world):
     recreated, rewritten, deleted, untouched = world.fill(b"k/", 4)
-    since = world.write("job", {recreated: None, rewritten: b"", deleted: b"", untouched: None})
+    since = min(world.write("job", {key: value})
+                for key, value in [(recreated, None), (rewritten, b""), (deleted, b""), (untouched, None)])
     port, = free_ports(1)
     proxy = Tripwire(port, world.cluster.nodes[0].client_port, world.expected[recreated],
                      lambda: world.write("app", {recreated: b"new", rewritten: b"new", deleted: None}))
     with contextlib.closing(proxy):
-        done = holdfastctl(f"127.0.0.1:{port}", *world.command("--prefix=k/", "--since", since, "--yes"))
+        done = holdfastctl(f"127.0.0.1:{port}", *world.command("--prefix=k/", "--since", since, "--yes"), check=False)
     world.check(b"k/")
-    assert b"Restored  1 of 4 keys" in done.stdout
+    assert b"Restored  1 of 4 keys" in done.stdout and done.returncode == 1
 
 
 def test_an_interrupted_run_is_completed(world):
@@ -250,10 +300,12 @@ def test_compacted_changes_need_the_archive(tmp_path):
         world.client.put(b"k/lock", lease=int(lease, 16))
         deleted = world.send(pb.DeleteRangeRequest(key=b"k/", range_end=b"k0")).header.revision
         world.client.compact(deleted, physical=True)
+        wait_archived(world.cluster)
+        world.client.compact(world.write("app", {b"k/later": b"in another segment"}), physical=True)
         words = "--prefix=k/", "--since", deleted, "--yes"
         assert "compacted" in world.error(*words, "--repository=")
-        assert world.undo("--prefix=k/", "--since=1h ago", "--dry-run")["keys_missing"] == 2
-        assert world.undo(*words)["keys_leased"] == 1
+        assert world.undo("--prefix=k/", "--since=1h ago", "--with-leased", "--dry-run")["keys_pending"] == 3
+        assert world.undo_partly(*words)[deleted] == "had a lease"
         world.check(b"k/")
 
 
@@ -261,7 +313,7 @@ def test_mistakes(world):
     world.fill(b"k/", 1)
     for words, message in [("--prefix=k/ --since=1", "no key was deleted"), ("--since=1", "both --prefix and --since"),
                            ("--prefix=k/ --since=1 --by=job", "--by needs --repository"), ("7", "no incident 7"),
-                           ("k/", "ID of an incident"), ("7 --prefix=k/", "name one incident"),
+                           ("k/", "ID of an incident"), ("7 --prefix=k/", "name incidents"),
                            ("--prefix=k/ --since=2020-01-01T00:00", "or a revision"),
                            ("--prefix=k/ --since=1405", "in the future"), ("--prefix=k/ --since=2099-01-01T00:00", "future")]:
         assert message in world.error(*words.split())

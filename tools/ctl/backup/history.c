@@ -64,8 +64,10 @@ static bool change_add(struct history *h, const struct kv_record *record,
     return true;
 }
 
-static bool on_change(void *owner, const struct kv_record *record, const struct entry_header *entry)
+static bool on_change(void *owner, const struct kv_record *record, const struct entry_header *entry,
+                      struct slice payload)
 {
+    (void)payload;
     struct history *h = owner;
     if (entry->pos.index > h->last_index)
         return false;

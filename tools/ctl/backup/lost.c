@@ -85,8 +85,10 @@ static bool is_after(struct raft_pos pos, struct raft_pos fork)
 }
 
 /* Until a quorum has been demoted, the best tail so far may be that of a deposed leader. */
-static bool on_change(void *owner, const struct kv_record *record, const struct entry_header *entry)
+static bool on_change(void *owner, const struct kv_record *record, const struct entry_header *entry,
+                      struct slice payload)
 {
+    (void)payload;
     struct lost *l = owner;
     struct epoch *e = &l->epoch;
     enum entry_fate fate = entry->pos.index > e->committed_index

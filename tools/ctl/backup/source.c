@@ -284,10 +284,11 @@ static void on_log_progress(void *owner, uint64_t bytes)
     ctl_progress_show(&listener->source->progress, "log", bytes, listener->source->log_bytes);
 }
 
-static bool on_change(void *owner, const struct kv_record *change, const struct entry_header *entry)
+static bool on_change(void *owner, const struct kv_record *change, const struct entry_header *entry,
+                      struct slice payload)
 {
     struct listener *listener = owner;
-    return listener->on_change(listener->owner, change, entry);
+    return listener->on_change(listener->owner, change, entry, payload);
 }
 
 bool source_replay_continue(struct source *s, struct replay *replay,

@@ -35,8 +35,10 @@ static enum deletion_state deletion_state_of(struct slice value)
     return object.is_terminating ? DELETION_BEGUN : DELETION_NONE;
 }
 
-static bool on_change(void *owner, const struct kv_record *change, const struct entry_header *entry)
+static bool on_change(void *owner, const struct kv_record *change, const struct entry_header *entry,
+                      struct slice payload)
 {
+    (void)payload;
     struct search *search = owner;
     if (!slice_equal(change->key, search->key))
         return true;

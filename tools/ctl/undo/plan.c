@@ -1,185 +1,368 @@
 #include "tools/ctl/undo/plan.h"
 
-#include <math.h>
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "base/number.h"
-#include "server/incident/similarity.h"
 
-void undo_plan_init(struct undo_plan *p, const struct undo_scope *scope)
+enum { CHANGE_OVERHEAD_BYTES = 48 }; /* the tags, lengths and numbers of a compare and a put */
+
+struct undo_pending {
+    struct slice key;
+    struct undo_change change;
+    enum undo_shape shape;
+    bool lacks_previous;
+};
+
+void undo_plan_init(struct undo_plan *p, const struct undo_options *options)
 {
-    *p = (struct undo_plan){ .scope = *scope };
+    *p = (struct undo_plan){ .options = *options };
     arena_init(&p->arena, UNDO_BYTES_MAX);
+    arena_init(&p->scratch, UNDO_BYTES_MAX);
+    map_init(&p->keys, options->seed, UNDO_BYTES_MAX / sizeof(struct undo_key));
 }
 
 void undo_plan_done(struct undo_plan *p)
 {
     arena_done(&p->arena);
+    arena_done(&p->scratch);
+    map_done(&p->keys);
     free(p->changes);
-    free(p->items);
-    free(p->keys);
+    free(p->revisions);
+    free(p->events);
+    free(p->units);
 }
 
-struct undo_change undo_change_classify(const struct undo_scope *scope, int64_t revision,
-                                        int64_t version, struct slice user)
+size_t undo_change_bytes(const struct undo_change *c)
 {
-    bool matches = revision >= scope->first_revision && revision <= scope->last_revision &&
-                   (scope->user.size == 0 || slice_equal(user, scope->user));
-    return (struct undo_change){
-        .revision = revision,
-        .is_deletion = version == 0,
-        .is_creation = matches && version == 1,
-        .is_bad =
-            matches && (version == 0 ? scope->has_deletions : version > 1 && scope->has_overwrites),
-    };
+    return 2 * c->key->name.size + c->previous.size + CHANGE_OVERHEAD_BYTES;
 }
 
-bool undo_plan_add(struct undo_plan *p, struct undo_change c)
+/* ---- the history ---- */
+
+static bool scope_has(const struct undo_scope *s, int64_t revision, struct slice user)
 {
-    const struct slice none = { 0 };
+    return revision >= s->first_revision && revision <= s->last_revision &&
+           (s->user.size == 0 || slice_equal(user, s->user));
+}
+
+bool undo_plan_may_select(const struct undo_plan *p, int64_t revision, struct slice user)
+{
+    for (size_t i = 0; i < p->options.scope_count; i++)
+        if (scope_has(&p->options.scopes[i], revision, user))
+            return true;
+    return false;
+}
+
+/* Returns NULL for a key that is unknown and not added, or that does not fit. */
+static struct undo_key *key_find(struct undo_plan *p, struct slice name, bool adds)
+{
+    struct undo_key *key;
+    uint64_t id = map_key_of(&p->keys, name);
+    while ((key = map_get(&p->keys, id)) != NULL && !slice_equal(key->name, name))
+        id++;
+    if (key != NULL || !adds)
+        return key;
+    key = arena_zalloc(&p->arena, sizeof *key);
+    return key && arena_copy(&p->arena, name, &key->name) && map_put(&p->keys, id, key) ? key
+                                                                                        : NULL;
+}
+
+/* A range deletion reports its keys in ascending order. */
+static enum undo_shape shape_of(const struct undo_pending *events, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (events[i].change.after.exists ||
+            (i > 0 && slice_compare(events[i - 1].key, events[i].key) > 0))
+            return UNDO_TRANSACTION;
+    return count > 1 ? events->shape : UNDO_TRANSACTION;
+}
+
+static enum undo_err change_keep(struct undo_plan *p, struct undo_revision *r,
+                                 const struct undo_pending *event)
+{
+    struct undo_change c = event->change;
+    if (r->is_selected && event->lacks_previous)
+        return UNDO_E_COMPACTED;
+    c.key = key_find(p, event->key, r->is_selected);
+    if (c.key == NULL)
+        return r->is_selected ? UNDO_E_FULL : UNDO_OK;
     if (!ARRAY_RESERVE(p->changes, p->change_capacity, p->change_count + 1) ||
-        !arena_copy(&p->arena, c.key, &c.key) ||
-        !arena_copy(&p->arena, c.is_bad && p->scope.spares_edits ? c.value : none, &c.value) ||
-        !arena_copy(&p->arena, c.is_bad ? c.previous : none, &c.previous))
-        return false;
+        !arena_copy(&p->arena, r->is_selected ? c.previous : (struct slice){ 0 }, &c.previous))
+        return UNDO_E_FULL;
+    c.key->last = p->change_count;
+    c.key->live_revision = c.after.exists ? c.revision : 0;
     p->changes[p->change_count++] = c;
+    r->count++;
+    r->bytes += undo_change_bytes(&c);
+    return UNDO_OK;
+}
+
+/* Only the whole revision shows whether it is selected, and hence which changes matter. */
+static enum undo_err revision_end(struct undo_plan *p)
+{
+    struct undo_revision r = { .first = p->change_count,
+                               .shape = shape_of(p->events, p->event_count),
+                               .only_creates = true };
+    enum undo_err err = UNDO_OK;
+    for (size_t i = 0; i < p->event_count; i++)
+        r.only_creates &= !p->events[i].change.before.exists;
+    r.is_selected = p->has_loss || (p->has_creation && r.only_creates);
+    for (size_t i = 0; i < p->event_count && err == UNDO_OK; i++)
+        err = change_keep(p, &r, &p->events[i]);
+    r.is_complete = r.count == p->event_count;
+    p->event_count = 0;
+    p->has_loss = p->has_creation = false;
+    arena_reset(&p->scratch);
+    if (err != UNDO_OK || r.count == 0)
+        return err;
+    if (!ARRAY_RESERVE(p->revisions, p->revision_capacity, p->revision_count + 1))
+        return UNDO_E_FULL;
+    p->revisions[p->revision_count++] = r;
+    return UNDO_OK;
+}
+
+enum undo_err undo_plan_advance(struct undo_plan *p, int64_t revision)
+{
+    if (revision <= p->known_revision)
+        return UNDO_OK;
+    p->known_revision = revision;
+    return revision_end(p);
+}
+
+enum undo_err undo_plan_add(struct undo_plan *p, const struct undo_event *e)
+{
+    enum undo_err err = undo_plan_advance(p, e->revision - 1);
+    if (err != UNDO_OK)
+        return err;
+    struct undo_pending event = {
+        .change = { .revision = e->revision,
+                    .before = { .exists = e->version != 1, .lease = e->previous_lease },
+                    .after = { e->version != 0, e->lease, hash_bytes(p->options.seed, e->value) } },
+        .shape = e->shape,
+        .lacks_previous = e->version != 1 && !e->has_previous,
+    };
+    struct slice previous = { 0 };
+    for (size_t i = 0; i < p->options.scope_count; i++) {
+        const struct undo_scope *s = &p->options.scopes[i];
+        if (!scope_has(s, e->revision, e->user))
+            continue;
+        previous = e->previous;
+        if (!slice_has_prefix(e->key, s->prefix))
+            continue;
+        p->has_creation |= e->version == 1;
+        p->has_loss |= e->version == 0 ? s->has_deletions : e->version > 1 && s->has_overwrites;
+    }
+    event.change.before.value_hash = hash_bytes(p->options.seed, previous);
+    if (!ARRAY_RESERVE(p->events, p->event_capacity, p->event_count + 1) ||
+        !arena_copy(&p->scratch, e->key, &event.key) ||
+        !arena_copy(&p->scratch, previous, &event.change.previous))
+        return UNDO_E_FULL;
+    p->events[p->event_count++] = event;
+    return UNDO_OK;
+}
+
+/* ---- what has been reverted already ---- */
+
+/* A key may come back without its lease. */
+static bool state_restores(struct undo_state now, struct undo_state old)
+{
+    return now.exists == old.exists &&
+           (!now.exists ||
+            (now.value_hash == old.value_hash && (now.lease == 0 || now.lease == old.lease)));
+}
+
+/* Unless the operator wants a creation reverted, deleting its key is a loss like any other. */
+static bool change_is_wanted(const struct undo_plan *p, const struct undo_change *c)
+{
+    return c->unit != UNDO_NONE && p->units[c->unit].verdict != UNDO_ONLY_CREATES;
+}
+
+static bool change_is_top(const struct undo_plan *p, const struct undo_change *c)
+{
+    return c->key->top == (size_t)(c - p->changes);
+}
+
+/* Whether the revision restores whole units, and does nothing else. */
+static bool revision_is_revert(const struct undo_plan *p, const struct undo_revision *r)
+{
+    size_t covered = 0;
+    for (size_t i = r->first; i < r->first + r->count; i++) {
+        if (p->changes[i].key->top == UNDO_NONE)
+            return false;
+        const struct undo_change *top = &p->changes[p->changes[i].key->top];
+        if (!change_is_wanted(p, top) || !state_restores(p->changes[i].after, top->before))
+            return false;
+        const struct undo_unit *u = &p->units[top->unit];
+        if (top != u->changes)
+            continue;
+        for (const struct undo_change *c = u->changes; c < u->changes + u->count; c++)
+            if (!change_is_top(p, c) || c->key->last < r->first)
+                return false;
+        covered += u->count;
+    }
+    return r->is_complete && covered == r->count;
+}
+
+static bool is_too_large(const struct undo_plan *p, const struct undo_revision *r)
+{
+    return r->count > 1 && (r->count > p->limits.ops || r->bytes > p->limits.bytes);
+}
+
+static bool is_split(const struct undo_plan *p, const struct undo_revision *r)
+{
+    if (r->shape == UNDO_CONTIGUOUS)
+        return p->options.splits || r->count > p->limits.ops;
+    return r->shape == UNDO_RANGE_DELETION || (p->options.splits && is_too_large(p, r));
+}
+
+static bool revision_push(struct undo_plan *p, struct undo_revision *r)
+{
+    bool is_unwanted = r->only_creates && !p->options.with_created;
+    size_t unit_changes = !is_unwanted && is_split(p, r) ? 1 : r->count;
+    for (size_t i = 0; i < r->count; i++) {
+        struct undo_change *c = &p->changes[r->first + i];
+        if (r->is_selected && i % unit_changes == 0) {
+            if (!ARRAY_RESERVE(p->units, p->unit_capacity, p->unit_count + 1))
+                return false;
+            p->units[p->unit_count++] =
+                (struct undo_unit){ .revision = r,
+                                    .changes = c,
+                                    .count = unit_changes,
+                                    .verdict = is_unwanted ? UNDO_ONLY_CREATES : UNDO_PENDING };
+        }
+        c->unit = r->is_selected ? p->unit_count - 1 : UNDO_NONE;
+        c->below = c->key->top;
+        c->key->top = r->first + i;
+    }
     return true;
 }
 
-/* ---- telling edits from damage ----
- *
- * An application may keep editing its keys as the same user while a job destroys them. One short
- * value says little about its predecessor, so each is compared with all old and all new values, by
- * the likelihood of its bytes (a naive Bayes classifier). */
-
-enum { BYTE_VALUES = 256 };
-
-static const double RARE_BYTE_WEIGHT = 0.01; /* additive smoothing */
-static const double PRIOR_BYTES = 256;       /* a few new values must not pass for a new kind */
-static const double DAMAGE_BITS_PER_BYTE = 0.25;
-
-static bool is_overwrite(const struct undo_change *c)
+static bool stacks_build(struct undo_plan *p)
 {
-    return c->is_bad && !c->is_deletion && !c->had_lease;
-}
-
-static double bytes_count(double counts[BYTE_VALUES], struct slice value)
-{
-    for (size_t i = 0; i < value.size; i++)
-        counts[value.data[i]]++;
-    return (double)value.size;
-}
-
-/* Computes how many bits of evidence each byte gives that its value is one of the damaged. */
-static void evidence_compute(const struct undo_plan *p, double ret_bits[BYTE_VALUES])
-{
-    double old[BYTE_VALUES] = { 0 }, new[BYTE_VALUES] = { 0 };
-    double old_total = BYTE_VALUES * RARE_BYTE_WEIGHT, new_total = PRIOR_BYTES;
-    struct slice last_key = { 0 };
+    p->unit_count = 0;
     for (size_t i = 0; i < p->change_count; i++) {
-        const struct undo_change *c = &p->changes[i];
-        if (!is_overwrite(c))
-            continue;
-        if (!slice_equal(c->key, last_key)) /* a later one may replace damage */
-            old_total += bytes_count(old, c->previous);
-        new_total += bytes_count(new, c->value);
-        last_key = c->key;
+        p->changes[i].key->top = UNDO_NONE;
+        p->changes[i].key->last = 0;
+        p->changes[i].key->is_back = false;
     }
-    for (size_t b = 0; b < BYTE_VALUES; b++) {
-        double before = (old[b] + RARE_BYTE_WEIGHT) / old_total;
-        ret_bits[b] = log2((new[b] + PRIOR_BYTES *before) / new_total / before);
-    }
-}
-
-static bool resembles_damage(const double bits[BYTE_VALUES], struct slice value)
-{
-    double sum = 0;
-    for (size_t at = 0; at < value.size; at++)
-        sum += bits[value.data[at]];
-    return sum >= DAMAGE_BITS_PER_BYTE * (double)value.size;
-}
-
-static void edits_spare(struct undo_plan *p)
-{
-    double bits[BYTE_VALUES];
-    evidence_compute(p, bits);
-    for (size_t i = 0; i < p->change_count; i++) {
-        struct undo_change *c = &p->changes[i];
-        if (!is_overwrite(c))
-            continue;
-        c->is_spared = !resembles_damage(bits, c->value);
-        if (i > 0 && slice_equal(c[-1].key, c->key) && c[-1].is_bad && !c[-1].is_spared)
-            continue; /* it has replaced damage, so its predecessor says nothing */
-        /* Tokens and counters may have resembled the damage all along. */
-        c->is_spared |= c->previous.size > 0 && resembles_damage(bits, c->previous);
-        c->is_spared &= !similarity_is_destroyed(c->previous, c->value);
-    }
-}
-
-/* ---- the result ---- */
-
-static int change_compare(const void *a, const void *b)
-{
-    const struct undo_change *x = a, *y = b;
-    int order = slice_compare(x->key, y->key);
-    return order != 0 ? order : NUMBER_ORDER(x->revision, y->revision);
-}
-
-static bool is_reverted(const struct undo_change *c)
-{
-    return c->is_bad && !c->had_lease && !c->is_spared;
-}
-
-/* Adds a key, given its changes in order, unless none of them is in the scope. */
-static void key_judge(struct undo_plan *p, const struct undo_change *changes, size_t count)
-{
-    struct revert_item item = { .key = changes->key };
-    struct undo_key key = { 0 };
-    bool is_listed = false, is_damaged = false, is_in_run = false;
-    for (const struct undo_change *c = changes; c < changes + count; c++) {
-        if (is_reverted(c) && !is_in_run) {
-            item.value = c->previous;
-            key.first_revision = c->revision;
+    for (size_t n = 0; n < p->revision_count; n++) {
+        struct undo_revision *r = &p->revisions[n];
+        for (size_t i = r->first; i < r->first + r->count; i++)
+            p->changes[i].key->last = i;
+        r->is_revert = revision_is_revert(p, r);
+        if (!r->is_revert && !revision_push(p, r))
+            return false;
+        for (size_t i = r->first; r->is_revert && i < r->first + r->count; i++) {
+            const struct undo_change *top = &p->changes[p->changes[i].key->top];
+            p->units[top->unit].verdict = UNDO_DONE;
+            top->key->top = top->below;
         }
-        is_in_run = is_reverted(c) || (is_in_run && c->is_creation && p->scope.has_recreations);
-        if (is_in_run) {
-            key = (struct undo_key){ UNDO_REVERT, key.first_revision, c->revision, c->is_deletion };
-            is_damaged = true;
-        } else if (is_damaged) {
-            key.verdict = UNDO_CHANGED_SINCE;
-        } else if (c->is_bad) {
-            item.value = c->previous;
-            key.verdict = c->had_lease ? UNDO_LEASED : UNDO_SPARED;
-        }
-        is_listed |= c->is_bad;
     }
-    if (key.is_deleted && changes->is_creation && p->scope.temporary_revision != 0 &&
-        changes->revision >= p->scope.temporary_revision)
-        key.verdict = UNDO_TEMPORARY;
-    p->items[p->count] = item;
-    p->keys[p->count] = key;
-    p->count += is_listed;
+    return true;
 }
 
-bool undo_plan_make(struct undo_plan *p)
+/* ---- what can be reverted ---- */
+
+static void unit_decide(const struct undo_plan *p, struct undo_unit *u)
 {
-    free(p->items);
-    free(p->keys);
-    p->count = 0;
-    p->items = calloc(p->change_count + 1, sizeof *p->items);
-    p->keys = calloc(p->change_count + 1, sizeof *p->keys);
-    if (p->items == NULL || p->keys == NULL)
+    bool is_leased = false;
+    for (const struct undo_change *c = u->changes; c < u->changes + u->count; c++) {
+        is_leased |= c->before.lease != 0;
+        if (u->blocked_key == NULL && !change_is_top(p, c)) {
+            u->blocked_key = c->key;
+            u->blocking_revision = p->changes[c->key->top].revision;
+        }
+    }
+    if (u->count > 1 && is_too_large(p, u->revision))
+        u->verdict = UNDO_TOO_LARGE;
+    else if (u->blocked_key != NULL)
+        u->verdict = UNDO_CHANGED_SINCE;
+    else if (is_leased && !p->options.with_leased)
+        u->verdict = UNDO_LEASED;
+    for (size_t i = 0; u->verdict == UNDO_PENDING && i < u->count; i++)
+        u->changes[i].key->top = u->changes[i].below;
+}
+
+static bool unit_is_left(const struct undo_unit *u)
+{
+    return u->verdict >= UNDO_CHANGED_SINCE;
+}
+
+/* A unit needs no revert if its keys have been repaired in another way, such as by `restore
+ * --prefix`: each has its value from before that change, or before the unbroken run of selected
+ * changes that led to it. */
+static void repairs_find(struct undo_plan *p)
+{
+    for (size_t n = 0; n < p->revision_count; n++) {
+        const struct undo_revision *r = &p->revisions[n];
+        for (size_t i = r->first; !r->is_revert && i < r->first + r->count; i++) {
+            struct undo_change *c = &p->changes[i];
+            if (c->unit != UNDO_NONE && !unit_is_left(&p->units[c->unit]))
+                continue;
+            c->is_back = c->key->is_back =
+                change_is_wanted(p, c) &&
+                (c->key->is_back || state_restores(p->changes[c->key->top].after, c->before));
+        }
+    }
+    for (size_t n = 0; n < p->unit_count; n++) {
+        struct undo_unit *u = &p->units[n];
+        bool is_back = unit_is_left(u);
+        for (size_t i = 0; is_back && i < u->count; i++)
+            is_back = u->changes[i].is_back;
+        if (is_back)
+            u->verdict = UNDO_DONE;
+    }
+}
+
+/* The shape costs a request, and is irrelevant to a unit that can simply be reverted. */
+static bool shape_matters(const struct undo_plan *p, const struct undo_unit *u)
+{
+    if (u->revision->shape != UNDO_UNCHECKED || u->verdict == UNDO_DONE)
         return false;
-    if (p->change_count > 1)
-        qsort(p->changes, p->change_count, sizeof *p->changes, change_compare);
-    if (p->scope.spares_edits)
-        edits_spare(p);
-    for (size_t from = 0, to = 1; from < p->change_count; to++) {
-        if (to < p->change_count && slice_equal(p->changes[to].key, p->changes[from].key))
-            continue;
-        key_judge(p, p->changes + from, to - from);
-        from = to;
-    }
+    for (size_t i = 0; i < u->count; i++)
+        if (&p->changes[u->changes[i].key->last] != &u->changes[i])
+            return true;
+    return unit_is_left(u);
+}
+
+static bool shape_check(const struct undo_plan *p, struct undo_revision *r,
+                        undo_range_check_fn *check, void *owner)
+{
+    const struct undo_change *first = &p->changes[r->first], *last = first + r->count - 1;
+    bool is_empty;
+    if (!check(owner, first->key->name, last->key->name, first->revision, &is_empty))
+        return false;
+    r->shape = is_empty ? UNDO_CONTIGUOUS : UNDO_TRANSACTION;
     return true;
+}
+
+enum undo_err undo_plan_make(struct undo_plan *p, undo_range_check_fn *check, void *owner)
+{
+    ASSERT(p->event_count == 0);
+    for (bool is_stale = true; is_stale;) {
+        is_stale = false;
+        if (!stacks_build(p))
+            return UNDO_E_FULL;
+        for (size_t n = p->unit_count; n-- > 0;) {
+            struct undo_unit *u = &p->units[n];
+            if (u->verdict == UNDO_PENDING)
+                unit_decide(p, u);
+            if (!shape_matters(p, u))
+                continue;
+            if (!shape_check(p, u->revision, check, owner))
+                return UNDO_E_CLUSTER;
+            is_stale |= is_split(p, u->revision);
+        }
+    }
+    repairs_find(p);
+    return UNDO_OK;
+}
+
+size_t undo_plan_losses_left(const struct undo_plan *p)
+{
+    size_t count = 0;
+    for (size_t n = 0; n < p->unit_count; n++)
+        for (size_t i = 0; unit_is_left(&p->units[n]) && i < p->units[n].count; i++)
+            count += p->units[n].changes[i].before.exists;
+    return count;
 }

@@ -1,22 +1,38 @@
-/* plan.h: decides which value each key returns to, given the changes under a prefix.
+/* plan.h: decides which revisions `undo` reverts, given the history of the whole keyspace.
  *
- * A key gets the value that it had before its last unbroken run of bad changes, so a good write
- * between two bad ones is what comes back. New keys stay, and so do changes to leased keys,
- * which would return without their lease.
+ * A *unit* is what must be reverted entirely or not at all: a selected revision, or one key of a
+ * range deletion. Each key has a stack of the changes that still stand. The units are considered
+ * newest first, and one can be reverted if it is on top of the stacks of all its keys, which pops
+ * it. A unit that is left alone therefore blocks the older ones on its keys.
  *
- * Owner:    the caller (embedded). Changes are copied, and the result points into those copies.
+ * Undo keeps no record of its progress. Instead, a revision that does nothing but put back exactly
+ * what some such units replaced counts as their revert, whichever client wrote it. It pops them,
+ * and is not pushed itself, so a second run continues where the first one stopped.
+ *
+ * Owner:    the caller (embedded). Scopes are borrowed, and events are copied.
  * Thread:   one at a time; no I/O.
- * Bounds:   UNDO_BYTES_MAX of keys and values.
- * Errors:   false if that or the memory is exhausted. */
+ * Bounds:   UNDO_BYTES_MAX of keys and old values. Only the keys of selected revisions are kept,
+ *           with about 100 bytes for each of their changes.
+ * Errors:   enum undo_err; the plan can then only be freed. */
 #ifndef TOOLS_CTL_UNDO_PLAN_H
 #define TOOLS_CTL_UNDO_PLAN_H
 
 #include "base/arena.h"
-#include "tools/ctl/undo/revert.h"
+#include "base/assert.h"
+#include "base/map.h"
 
 #define UNDO_BYTES_MAX ((size_t)4 << 30)
+#define UNDO_NONE      SIZE_MAX /* as an array index */
 
-/* Which changes are bad. */
+enum undo_err {
+    UNDO_OK,
+    UNDO_E_FULL,
+    UNDO_E_COMPACTED, /* a selected event lacks its previous value */
+    UNDO_E_CLUSTER,   /* a callback has failed, and its owner knows why */
+};
+
+/* Selects the revisions that delete or overwrite a key under the prefix, and those that only create
+ * keys, one of them under the prefix. */
 struct undo_scope {
     struct slice prefix;
     int64_t first_revision; /* inclusive, like the next */
@@ -24,66 +40,153 @@ struct undo_scope {
     struct slice user; /* empty: anyone */
     bool has_deletions;
     bool has_overwrites;
-    bool has_recreations; /* a key that the user deleted and created again counts as overwritten */
-    /* The bad overwrites look different from the old values, so those that do not are good ones. */
-    bool spares_edits;
-    /* A key that the user first created at or after this revision, and then deleted, is temporary,
-     * like a lock. 0: none is. */
-    int64_t temporary_revision;
 };
 
-struct undo_change {
+struct undo_options {
+    struct undo_scope *scopes; /* their union is selected */
+    size_t scope_count;
+    struct hash_seed seed;
+    /* The operator's choices. */
+    bool with_leased;
+    bool with_created;
+    bool splits; /* revisions that are too large or UNDO_CONTIGUOUS are reverted key by key */
+};
+
+/* The kind of request that made a revision. Only the archive records it. */
+enum undo_shape {
+    UNDO_TRANSACTION,
+    UNDO_RANGE_DELETION,
+    UNDO_UNCHECKED, /* unknown, and it has not mattered yet */
+    /* Unknown, but it deleted all the keys of a range, in order. It counts as a range deletion only
+     * if those are more than a transaction may have. */
+    UNDO_CONTIGUOUS,
+};
+
+struct undo_event {
     struct slice key;
     int64_t revision;
-    bool is_deletion;
-    bool is_creation; /* by the scope's user, within its revisions */
-    bool is_bad;      /* the remaining fields matter only if it is set */
+    struct slice user;
+    enum undo_shape shape;
+    int64_t version; /* afterwards: 0 for a deletion, and 1 for a creation */
     struct slice value;
+    int64_t lease;
+    bool has_previous; /* needed if undo_plan_may_select, except for a creation */
     struct slice previous;
-    bool had_lease;
-    bool is_spared; /* set by undo_plan_make */
+    int64_t previous_lease;
 };
 
-enum undo_verdict {
-    UNDO_REVERT,
-    UNDO_CHANGED_SINCE,
-    UNDO_SPARED, /* see spares_edits */
-    UNDO_LEASED,
-    UNDO_TEMPORARY,
+struct undo_state {
+    bool exists;
+    int64_t lease;
+    uint64_t value_hash;
 };
 
 struct undo_key {
+    struct slice name;
+    size_t last;           /* its newest change */
+    int64_t live_revision; /* its mod_revision in the cluster; 0: it does not exist */
+    /* Scratch space for planning, execution and counting. */
+    size_t top;
+    bool is_back;
+    size_t batch;
+    int64_t blocking_revision;
+    int tally;
+};
+
+struct undo_change {
+    struct undo_key *key;
+    int64_t revision;
+    struct slice previous; /* only in a selected revision, like the next */
+    struct undo_state before;
+    struct undo_state after;
+    size_t below; /* in the key's stack */
+    size_t unit;
+    bool is_back;
+};
+
+struct undo_revision {
+    size_t first; /* in undo_plan.changes */
+    size_t count;
+    size_t bytes; /* upper bound on the request that reverts it */
+    enum undo_shape shape;
+    bool is_selected;
+    bool only_creates;
+    bool is_complete; /* none of its changes was dropped */
+    bool is_revert;
+};
+
+enum undo_verdict {
+    UNDO_PENDING,
+    UNDO_REVERTED, /* by undo_execute */
+    UNDO_DONE,     /* its keys already have their old values */
+    /* The remaining ones are left alone. */
+    UNDO_CHANGED_SINCE,
+    UNDO_LEASED,
+    UNDO_TOO_LARGE,
+    UNDO_ONLY_CREATES,
+    UNDO_REJECTED, /* by the server */
+    UNDO_VERDICTS,
+};
+
+struct undo_unit {
+    struct undo_revision *revision;
+    struct undo_change *changes;
+    size_t count;
     enum undo_verdict verdict;
-    int64_t first_revision; /* of its last run of bad changes, like the next */
-    int64_t last_revision;
-    bool is_deleted; /* by that run */
+    /* For UNDO_CHANGED_SINCE, a write that stays. NULL and 0 if only a compare has shown it. */
+    const struct undo_key *blocked_key;
+    int64_t blocking_revision;
+};
+
+/* Of one transaction. */
+struct undo_limits {
+    size_t ops;
+    size_t bytes;
 };
 
 struct undo_plan {
-    struct undo_scope scope;
+    struct undo_options options;
+    struct undo_limits limits; /* the server's; set by the caller before undo_plan_make */
+    int64_t known_revision;    /* the history is complete up to here */
     struct arena arena;
-    struct undo_change *changes;
-    size_t change_count;
-    size_t change_capacity;
-    int64_t known_revision; /* `changes` is complete up to here */
-    /* The result: two parallel arrays, in the order of the keys. */
-    struct revert_item *items;
-    struct undo_key *keys;
-    size_t count;
+    struct map keys;
+    struct undo_change *changes; /* oldest first, like the other arrays */
+    size_t change_count, change_capacity;
+    struct undo_revision *revisions;
+    size_t revision_count, revision_capacity;
+    /* The events of the revision that is being added. */
+    struct arena scratch;
+    struct undo_pending *events;
+    size_t event_count, event_capacity;
+    bool has_loss, has_creation; /* in a scope */
+    /* The result, which is valid until the next event is added. */
+    struct undo_unit *units;
+    size_t unit_count, unit_capacity;
 };
 
-void undo_plan_init(struct undo_plan *p, const struct undo_scope *scope);
+void undo_plan_init(struct undo_plan *p, const struct undo_options *options);
 void undo_plan_done(struct undo_plan *p);
 
-/* Returns a change without key and values. `version` is the key's after the change: 0 for a
- * deletion, and 1 for a creation. */
-struct undo_change undo_change_classify(const struct undo_scope *scope, int64_t revision,
-                                        int64_t version, struct slice user);
+/* Whether a scope has this revision and user. */
+bool undo_plan_may_select(const struct undo_plan *p, int64_t revision, struct slice user);
 
-/* Add every change under the prefix from the first revision on, good or bad, in any order. */
-bool undo_plan_add(struct undo_plan *p, struct undo_change change) MUST_USE;
+/* Add the changes of all keys from the first selected revision on, in order. */
+enum undo_err undo_plan_add(struct undo_plan *p, const struct undo_event *event) MUST_USE;
 
-/* Computes the result. May be called again after good changes have been added. */
-bool undo_plan_make(struct undo_plan *p) MUST_USE;
+/* Declares that all events up to this revision have been added, and no later one. */
+enum undo_err undo_plan_advance(struct undo_plan *p, int64_t revision) MUST_USE;
+
+/* Finds out whether no key from `first` to `last` existed at the revision. */
+typedef bool undo_range_check_fn(void *owner, struct slice first, struct slice last,
+                                 int64_t revision, bool *ret_is_empty);
+
+/* Computes the units. May be called again after more events have been added. */
+enum undo_err undo_plan_make(struct undo_plan *p, undo_range_check_fn *check, void *owner) MUST_USE;
+
+/* Returns an upper bound on what the revert of a change adds to a request. */
+size_t undo_change_bytes(const struct undo_change *change);
+
+/* Returns how many deletions and overwrites are left alone. */
+size_t undo_plan_losses_left(const struct undo_plan *p);
 
 #endif

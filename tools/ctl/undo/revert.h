@@ -1,4 +1,4 @@
-/* revert.h: puts old values back into a running cluster, for `undo`, `restore --prefix` and the
+/* revert.h: puts old values back into a running cluster, key by key, for `restore --prefix` and the
  * Kubernetes undelete.
  *
  * Every put is conditional on the revision at which its key was last read, so it never replaces a

@@ -1,17 +1,18 @@
-/* undo: lists incidents, and reverts the changes of one, or those that the flags describe. */
+/* undo: lists incidents, and reverts the revisions of some, or those that the flags describe. */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/random.h>
 
 #include "backup/restore/time_spec.h"
-#include "base/number.h"
 #include "tools/ctl/backup/prefix.h"
-#include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/undo/changes.h"
 #include "tools/ctl/undo/incidents.h"
+#include "tools/ctl/undo/report.h"
+#include "tools/ctl/undo/requests.h"
 
-static const struct flag prefix_flag =
-    FLAG("prefix", FLAG_TEXT, "", "undo the deletions and overwrites under this prefix");
+static const struct flag prefix_flag = FLAG(
+    "prefix", FLAG_TEXT, "", "undo the revisions that delete or overwrite keys under this prefix");
 static const struct flag since_flag =
     FLAG("since", FLAG_TEXT, "", "first time or revision to undo: 14:05, \"10m ago\" or 4710");
 static const struct flag until_flag =
@@ -21,403 +22,264 @@ static const struct flag by_flag =
 static const struct flag dismiss_flag =
     FLAG("dismiss", FLAG_BOOL, "false",
          "the incident was deliberate: end its warning, and change no keys");
+static const struct flag with_created_flag =
+    FLAG("with-created", FLAG_BOOL, "false", "also undo revisions that only create keys");
+static const struct flag split_flag =
+    FLAG("split", FLAG_BOOL, "false",
+         "undo key by key the revisions that are too large, or may be range deletions");
 
 enum {
-    KEYS_SHOWN = 20,
-    KEYS_PER_ANNOUNCEMENT = 5000,
+    ANNOUNCEMENT_INTERVAL_MS = 15000, /* an announcement lasts a minute */
     ONGOING_MS_MAX = 60000,
     ONGOING_POLL_MS = 250,
-    NEARBY_MS = 60000,
-    NEARBY_REVISIONS = 1000, /* the same margin where times are not known */
 };
 
 struct undo {
     struct ctl *ctl;
     struct client *client;
     struct undo_plan plan;
+    struct undo_requests requests;
+    struct slice announced_prefix;
+    uint64_t announcement_due_ms;
 };
 
-/* ---- the state of each key ---- */
-
-enum outcome { PENDING, RESTORED, SAME, CHANGED_SINCE, SPARED, LEASED, TEMPORARY, OUTCOMES };
-
-static const struct {
-    const char *field;
-    const char *reason; /* for leaving the key alone */
-} outcomes[OUTCOMES] = {
-    [PENDING] = { "keys_missing", NULL },
-    [RESTORED] = { "keys_restored", NULL },
-    [SAME] = { "keys_same", NULL },
-    [CHANGED_SINCE] = { "keys_changed_since", "changed since" },
-    [SPARED] = { "keys_edited", "looks like an ordinary edit" },
-    [LEASED] = { "keys_leased", "had a lease" },
-    [TEMPORARY] = { "keys_temporary", "created during the incident" },
-};
-
-/* As of the last revert_read. A restored key that has vanished is missing again. */
-static enum outcome outcome_of(const struct undo_plan *p, size_t i)
-{
-    static const enum outcome left_alone[] = {
-        [UNDO_CHANGED_SINCE] = CHANGED_SINCE,
-        [UNDO_SPARED] = SPARED,
-        [UNDO_LEASED] = LEASED,
-        [UNDO_TEMPORARY] = TEMPORARY,
-    };
-    const struct revert_item *item = &p->items[i];
-    const struct undo_key *key = &p->keys[i];
-    if (item->is_same)
-        return item->put_revision != 0 ? RESTORED : SAME;
-    if (key->verdict != UNDO_REVERT)
-        return left_alone[key->verdict];
-    if (item->put_revision != 0)
-        return item->live_revision > item->put_revision ? CHANGED_SINCE : PENDING;
-    return item->live_revision == (key->is_deleted ? 0 : key->last_revision) ? PENDING
-                                                                             : CHANGED_SINCE;
-}
-
-static size_t outcome_count(const struct undo_plan *p, enum outcome outcome)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < p->count; i++)
-        count += outcome_of(p, i) == outcome;
-    return count;
-}
+/* ---- planning ---- */
 
 static bool plan_refresh(struct undo *u, struct ctl_error *ret_error)
 {
+    return undo_changes_update(u->client, &u->plan, ret_error) &&
+           undo_succeeded(undo_plan_make(&u->plan, undo_range_check, &u->requests), ret_error);
+}
+
+/* Whether the result depends on what kind of request a deletion was. */
+static bool shape_is_needed(const struct undo_plan *p)
+{
+    for (size_t n = 0; n < p->unit_count; n++)
+        if (p->units[n].revision->shape == UNDO_CONTIGUOUS &&
+            p->units[n].verdict >= UNDO_CHANGED_SINCE)
+            return true;
+    return false;
+}
+
+static bool plan_prepare(struct undo *u, struct undo_period period, struct ctl_error *ret_error)
+{
     struct undo_plan *p = &u->plan;
-    return undo_changes_update(u->client, p, ret_error) &&
-           (undo_plan_make(p) || undo_too_large(ret_error)) &&
-           revert_read(u->client, 0, p->items, p->count, ret_error);
-}
-
-/* ---- output ---- */
-
-static void key_print(FILE *out, const char *label, struct slice key, const char *remark)
-{
-    fprintf(out, "%-9s ", label);
-    text_print_safe(out, key);
-    fprintf(out, " (%s)\n", remark);
-}
-
-/* If there are too many, shows keys from the whole range, so that an unexpected directory stands
- * out. */
-static void pending_print(const struct undo *u, const char *label, size_t shown_max)
-{
-    const struct undo_plan *p = &u->plan;
-    size_t count = outcome_count(p, PENDING), shown = min_u64(count, shown_max);
-    for (size_t i = 0, n = 0; i < p->count; i++)
-        if (outcome_of(p, i) == PENDING && n++ * shown % count < shown)
-            key_print(u->ctl->out, label, p->items[i].key,
-                      p->items[i].live_revision == 0 ? "deleted" : "overwritten");
-    if (count > shown)
-        fprintf(u->ctl->out, "          and %zu more, which --dry-run lists\n", count - shown);
-}
-
-/* Key names come from clients, and the operator will paste this into a shell. */
-static void word_print(FILE *out, struct slice word)
-{
-    fputs("$'", out);
-    for (size_t i = 0; i < word.size; i++) {
-        uint8_t c = word.data[i];
-        fprintf(out, c < ' ' || c > '~' || c == '\'' || c == '\\' ? "\\x%02x" : "%c", c);
-    }
-    fputc('\'', out);
-}
-
-static void command_print(FILE *out, const struct undo_scope *s)
-{
-    fputs("          To undo those too: holdfastctl undo --prefix ", out);
-    word_print(out, s->prefix);
-    fprintf(out, " --since %" PRId64 " --until %" PRId64, s->first_revision, s->last_revision);
-    if (s->user.size > 0) {
-        fputs(" --by ", out);
-        word_print(out, s->user);
-    }
-    fputc('\n', out);
-}
-
-static void scope_print(const struct undo *u)
-{
-    const struct undo_scope *s = &u->plan.scope;
-    FILE *out = u->ctl->out;
-    fputs("Changes   under \"", out);
-    text_print_safe(out, s->prefix);
-    fputs(s->user.size > 0 ? "\" by " : "\" by any user", out);
-    text_print_safe(out, s->user);
-    fprintf(out, ", --since %" PRId64 " --until %" PRId64 "\n", s->first_revision,
-            s->last_revision);
-    output_int(u->ctl->result, "first_revision", s->first_revision);
-    output_int(u->ctl->result, "last_revision", s->last_revision);
-    if (slice_has_prefix(s->prefix, slice_of_text("/registry/")))
-        fputs("Warning: Kubernetes may delete these objects again. For a namespace or workload, "
-              "use `restore --kubernetes-namespace`.\n",
-              u->ctl->errors);
-}
-
-static void result_print(const struct undo *u, bool is_dry)
-{
-    const struct undo_plan *p = &u->plan;
-    struct output *o = u->ctl->result;
-    output_list(o, "left_alone");
-    for (size_t i = 0; i < p->count; i++) {
-        const char *reason = outcomes[outcome_of(p, i)].reason;
-        if (reason == NULL)
-            continue;
-        key_print(u->ctl->out, "Left", p->items[i].key, reason);
-        output_object(o, NULL);
-        output_bytes(o, "key", p->items[i].key);
-        output_text(o, "reason", reason);
-        output_close(o);
-    }
-    output_close(o);
-    for (enum outcome outcome = 0; outcome < OUTCOMES; outcome++)
-        output_uint(o, outcomes[outcome].field, outcome_count(p, outcome));
-    if (outcome_count(p, SPARED) + outcome_count(p, TEMPORARY) > 0)
-        command_print(u->ctl->out, &p->scope);
-    output_line(o, "%s %zu of %zu keys\n", is_dry ? "Would put" : "Restored ",
-                outcome_count(p, is_dry ? PENDING : RESTORED), p->count);
-    if (outcome_count(p, SAME) > 0)
-        output_line(o, "          %zu already have their old value\n", outcome_count(p, SAME));
+    if (!undo_changes_read(u->ctl, u->client, period, p, ret_error) ||
+        !undo_limits_probe(&u->requests, p) || !plan_refresh(u, ret_error))
+        return false;
+    return !shape_is_needed(p) || !undo_has_archive(u->ctl) ||
+           (undo_changes_read_archive(u->ctl, u->client, p, ret_error) &&
+            undo_limits_probe(&u->requests, p) && plan_refresh(u, ret_error));
 }
 
 /* ---- reverting ---- */
 
-static bool confirm(const struct undo *u, struct ctl_error *ret_error)
+static enum undo_write units_write(void *owner, const struct undo_unit *units, size_t count,
+                                   int64_t *ret_revision)
 {
-    char question[80];
-    size_t count = outcome_count(&u->plan, PENDING);
-    snprintf(question, sizeof question, "Restore %zu of %zu keys?", count, u->plan.count);
-    return count == 0 || ctl_confirm(u->ctl, question, ret_error);
+    struct undo *u = owner;
+    if (clock_now_ms() >= u->announcement_due_ms) {
+        incidents_announce_revert(u->client, u->announced_prefix, true);
+        u->announcement_due_ms = clock_now_ms() + ANNOUNCEMENT_INTERVAL_MS;
+    }
+    return undo_units_write(&u->requests, units, count, ret_revision);
 }
 
-static bool keys_write(struct undo *u, struct ctl_error *ret_error)
+/* Returns the longest prefix of all keys that are to be written. */
+static struct slice pending_prefix(const struct undo_plan *p)
+{
+    struct slice prefix = { 0 };
+    for (size_t n = 0; n < p->unit_count; n++) {
+        for (size_t i = 0; p->units[n].verdict == UNDO_PENDING && i < p->units[n].count; i++) {
+            struct slice key = p->units[n].changes[i].key->name;
+            if (prefix.data == NULL)
+                prefix = key;
+            while (!slice_has_prefix(key, prefix))
+                prefix.size--;
+        }
+    }
+    return prefix;
+}
+
+static bool plan_execute(struct undo *u, struct ctl_error *ret_error)
 {
     struct undo_plan *p = &u->plan;
-    bool ok = true;
-    for (size_t i = 0; i < p->count; i++)
-        p->items[i].is_wanted = outcome_of(p, i) == PENDING;
-    for (size_t at = 0; ok && at < p->count; at += KEYS_PER_ANNOUNCEMENT) {
-        incidents_announce_revert(u->client, p->scope.prefix, true);
-        ok = revert_write(u->client, p->items + at, min_u64(p->count - at, KEYS_PER_ANNOUNCEMENT),
-                          ret_error);
-    }
-    if (ok)
-        incidents_announce_revert(u->client, p->scope.prefix, false);
-    return ok;
+    const struct undo_tally planned = undo_tally(p);
+    char question[80];
+    if (planned.revisions[UNDO_PENDING] == 0)
+        return true;
+    snprintf(question, sizeof question, "Revert %zu revisions?", planned.revisions[UNDO_PENDING]);
+    /* A compare cannot tell that a key was created and deleted while the operator was reading. */
+    if (!ctl_confirm(u->ctl, question, ret_error) || !plan_refresh(u, ret_error))
+        return false;
+    u->announced_prefix = pending_prefix(p);
+    if (!undo_execute(p, units_write, u))
+        return error_append(&ret_error->cause, "; run the command again to revert the rest");
+    incidents_announce_revert(u->client, u->announced_prefix, false);
+    const struct undo_tally done = undo_tally(p);
+    if (done.left != planned.left ||
+        done.revisions[UNDO_CHANGED_SINCE] != planned.revisions[UNDO_CHANGED_SINCE])
+        undo_report_left(u->ctl, p, UNDO_CHANGED_SINCE, false);
+    undo_report_left(u->ctl, p, UNDO_REJECTED, false);
+    if (done.revisions[UNDO_REJECTED] > 0)
+        fprintf(u->ctl->out, "          %s\n", u->requests.rejection.cause.message);
+    return true;
 }
 
 static bool plan_run(struct undo *u, struct undo_period period, struct ctl_error *ret_error)
 {
     struct undo_plan *p = &u->plan;
     bool is_dry = ctl_flag_bool(&u->ctl->args, &restore_dry_run_flag);
-    if (!undo_changes_read(u->ctl, u->client, period, p, ret_error) || !plan_refresh(u, ret_error))
+    if (!plan_prepare(u, period, ret_error))
         return false;
-    scope_print(u);
-    if (p->count == 0)
+    undo_report_scopes(u->ctl, p);
+    undo_report_pending(u->ctl, p, is_dry);
+    for (enum undo_verdict left = UNDO_CHANGED_SINCE; left < UNDO_VERDICTS; left++)
+        undo_report_left(u->ctl, p, left, is_dry);
+    if (undo_tally(p).total == 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "no key was deleted or overwritten there; check the prefix, the user and "
                         "the time zone");
-    pending_print(u, "Restore", is_dry ? SIZE_MAX : KEYS_SHOWN);
-    if (!is_dry && !confirm(u, ret_error))
+    if (!is_dry && !plan_execute(u, ret_error))
         return false;
-    /* A compare cannot tell that a key was created and deleted while the operator was reading. */
-    if (!is_dry && !(plan_refresh(u, ret_error) && keys_write(u, ret_error) &&
-                     revert_read(u->client, 0, p->items, p->count, ret_error)))
-        return error_append(&ret_error->cause, "; run the command again to restore the rest");
-    result_print(u, is_dry);
-    if (is_dry || outcome_count(p, PENDING) == 0)
-        return true;
-    pending_print(u, "Missing", SIZE_MAX);
-    return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "%zu keys are missing again: stop whatever deletes them, and run `undo "
-                    "--prefix` with the --since above",
-                    outcome_count(p, PENDING));
+    undo_report_result(u->ctl, p, is_dry);
+    size_t left = undo_plan_losses_left(p);
+    return left == 0 ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "%zu deletions or overwrites %s not reverted, for the reasons above; `restore "
+                    "--prefix` copies single keys regardless of their transactions",
+                    left, is_dry ? "are" : "were");
 }
 
-static bool scope_undo(struct undo *u, const struct undo_scope *scope, struct undo_period period,
-                       struct ctl_error *ret_error)
+static bool scopes_undo(struct undo *u, struct undo_scope *scopes, size_t count,
+                        struct undo_period period, struct ctl_error *ret_error)
 {
-    undo_plan_init(&u->plan, scope);
+    const struct ctl_args *args = &u->ctl->args;
+    struct undo_options options = { .scopes = scopes,
+                                    .scope_count = count,
+                                    .with_leased = ctl_flag_bool(args, &restore_with_leased_flag),
+                                    .with_created = ctl_flag_bool(args, &with_created_flag),
+                                    .splits = ctl_flag_bool(args, &split_flag) };
+    if (getrandom(&options.seed, sizeof options.seed, 0) != sizeof options.seed)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot get random bytes");
+    u->requests = (struct undo_requests){ .client = u->client, .error = ret_error };
+    undo_plan_init(&u->plan, &options);
     bool ok = plan_run(u, period, ret_error);
     undo_plan_done(&u->plan);
     return ok;
 }
 
-/* ---- around an incident ----
- *
- * The detector sees only the dense part of a job's work. The same job may have begun with a few
- * keys, or have touched a small part of another prefix. */
+/* ---- incidents ---- */
 
-static struct slice top_directory(struct slice prefix)
-{
-    size_t size = min_u64(prefix.size, 2); /* skips a leading slash */
-    while (size < prefix.size && prefix.data[size - 1] != '/')
-        size++;
-    return slice_of(prefix.data, size);
-}
-
-/* Returns the narrowest scope that has all pending keys. There must be one. */
-static struct undo_scope pending_scope(const struct undo_plan *p)
-{
-    struct undo_scope s = { .user = p->scope.user, .first_revision = INT64_MAX };
-    for (size_t i = 0; i < p->count; i++) {
-        if (outcome_of(p, i) != PENDING)
-            continue;
-        if (s.last_revision == 0)
-            s.prefix = p->items[i].key;
-        while (!slice_has_prefix(p->items[i].key, s.prefix))
-            s.prefix.size--;
-        if (p->keys[i].first_revision < s.first_revision)
-            s.first_revision = p->keys[i].first_revision;
-        if (p->keys[i].last_revision > s.last_revision)
-            s.last_revision = p->keys[i].last_revision;
-    }
-    return s;
-}
-
-/* Initializes the plan, also on failure. */
-static bool nearby_read(struct undo *u, const Holdfastpb__Incident *i, struct undo_scope scope,
-                        bool looks_back, struct ctl_error *ret_error)
-{
-    struct undo_period period = { 0 };
-    scope.has_deletions = scope.has_overwrites = true;
-    if (scope.user.size > 0) {
-        scope.prefix.size = 0;
-        scope.last_revision = INT64_MAX;
-        period.since_ms = looks_back ? i->first_ms - NEARBY_MS : 0;
-        /* A later time must have been archived before it can be looked up. */
-        period.until_ms = i->last_ms + 2 * NEARBY_MS < source_now_ms() ? i->last_ms + NEARBY_MS : 0;
-    } else {
-        scope.prefix = top_directory(scope.prefix);
-        scope.last_revision += NEARBY_REVISIONS;
-        if (looks_back)
-            scope.first_revision -=
-                (int64_t)min_u64(NEARBY_REVISIONS, (uint64_t)i->first_revision - 1);
-    }
-    undo_plan_init(&u->plan, &scope);
-    return undo_changes_read(u->ctl, u->client, period, &u->plan, ret_error) &&
-           plan_refresh(u, ret_error);
-}
-
-/* Lists the keys that are still lost. Without a user, they may be anybody's ordinary deletions. */
-static bool nearby_check(struct undo *u, const Holdfastpb__Incident *i,
-                         const struct undo_scope *scope, struct ctl_error *ret_error)
-{
-    bool ok = nearby_read(u, i, *scope, true, ret_error);
-    if (!ok) {
-        fputs("Warning: the changes just before the incident cannot be read, so it may have begun "
-              "earlier\n",
-              u->ctl->errors);
-        undo_plan_done(&u->plan);
-        ok = nearby_read(u, i, *scope, false, ret_error);
-    }
-    size_t count = ok ? outcome_count(&u->plan, PENDING) : 0;
-    output_uint(u->ctl->result, "keys_nearby", count);
-    if (count > 0) {
-        const struct undo_scope rest = pending_scope(&u->plan);
-        pending_print(u, "Nearby", KEYS_SHOWN);
-        command_print(u->ctl->out, &rest);
-        if (scope->user.size == 0)
-            fprintf(
-                u->ctl->errors,
-                "Warning: %zu more keys were deleted or overwritten around the incident, and have "
-                "not been restored\n",
-                count);
-        else
-            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
-                          "the same user deleted or overwrote %zu more keys around the incident",
-                          count);
-    }
-    undo_plan_done(&u->plan);
-    return ok ||
-           error_append(&ret_error->cause,
-                        "\nThe incident's own keys are back. Once nothing else is missing, close "
-                        "it with `undo %" PRIu64 " --dismiss`.",
-                        i->id);
-}
-
-/* ---- an incident ---- */
+struct selection {
+    size_t count;
+    uint64_t ids[CTL_ARGUMENT_COUNT_MAX];
+    const Holdfastpb__Incident *incidents[CTL_ARGUMENT_COUNT_MAX];
+    struct undo_scope scopes[CTL_ARGUMENT_COUNT_MAX];
+};
 
 /* Resets the arena, which invalidates the previous result. */
-static const Holdfastpb__Incident *incident_get(struct undo *u, uint64_t id, bool resolves,
-                                                struct arena *arena, struct ctl_error *ret_error)
-{
-    arena_reset(arena);
-    const Holdfastpb__IncidentsResponse *list =
-        incidents_get(u->client, resolves ? id : 0, arena, ret_error);
-    return incidents_find(list, id, ret_error);
-}
-
-static const Holdfastpb__Incident *incident_await(struct undo *u, uint64_t id, struct arena *arena,
-                                                  struct ctl_error *ret_error)
-{
-    uint64_t end_ms = clock_now_ms() + ONGOING_MS_MAX;
-    const Holdfastpb__Incident *i = incident_get(u, id, false, arena, ret_error);
-    if (i && i->is_ongoing)
-        fputs("Waiting for the incident to end. Stop the job that causes it.\n", u->ctl->errors);
-    for (; i && i->is_ongoing; i = incident_get(u, id, false, arena, ret_error)) {
-        if (clock_now_ms() >= end_ms) {
-            ctl_fail(ret_error, CTL_EXIT_ERROR,
-                     "the incident is still going on, so nothing was changed: stop its cause, or "
-                     "use --prefix and --since %" PRId64,
-                     i->first_revision);
-            return NULL;
-        }
-        clock_sleep_ms(ONGOING_POLL_MS);
-    }
-    return i;
-}
-
-static bool incident_undo(struct undo *u, uint64_t id, struct arena *arena,
+static bool selection_get(struct undo *u, struct selection *s, struct arena *arena,
                           struct ctl_error *ret_error)
 {
-    const Holdfastpb__Incident *i = incident_await(u, id, arena, ret_error);
-    if (i == NULL)
-        return false;
-    struct undo_scope scope = {
-        .prefix = slice_of_pb(i->prefix),
-        .first_revision = i->first_revision,
-        .last_revision = i->last_revision,
-        .user = slice_of_text(undo_has_archive(u->ctl) ? i->user : ""),
-        .has_deletions = i->has_deletions,
-        .has_overwrites = i->has_overwrites,
-        .spares_edits = true,
-        .temporary_revision = i->first_revision,
-    };
-    if (ctl_flag_slice(&u->ctl->args, &by_flag).size > 0)
-        scope.user = ctl_flag_slice(&u->ctl->args, &by_flag);
-    else if (scope.user.size != strlen(i->user))
+    arena_reset(arena);
+    const Holdfastpb__IncidentsResponse *list = incidents_get(u->client, 0, arena, ret_error);
+    for (size_t i = 0; i < s->count; i++)
+        if ((s->incidents[i] = incidents_find(list, s->ids[i], ret_error)) == NULL)
+            return false;
+    return true;
+}
+
+static bool selection_await(struct undo *u, struct selection *s, struct arena *arena,
+                            struct ctl_error *ret_error)
+{
+    uint64_t end_ms = clock_now_ms() + ONGOING_MS_MAX;
+    bool has_waited = false;
+    for (size_t i = 0; i < s->count; i++) {
+        while (s->incidents[i]->is_ongoing) {
+            if (!has_waited)
+                fputs("Waiting for the incident to end. Stop the job that causes it.\n",
+                      u->ctl->errors);
+            has_waited = true;
+            if (clock_now_ms() >= end_ms)
+                return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                                "incident %" PRIu64 " is still going on, so nothing was changed: "
+                                "stop its cause, or use --prefix and --since %" PRId64,
+                                s->ids[i], s->incidents[i]->first_revision);
+            clock_sleep_ms(ONGOING_POLL_MS);
+            if (!selection_get(u, s, arena, ret_error))
+                return false;
+        }
+    }
+    return true;
+}
+
+/* One that has dropped off the list meanwhile cannot have grown. */
+static bool selection_is_unchanged(struct undo *u, const struct selection *s,
+                                   struct ctl_error *ret_error)
+{
+    CTL_ARENA(arena);
+    struct ctl_error ignored;
+    const Holdfastpb__IncidentsResponse *list = incidents_get(u->client, 0, &arena, ret_error);
+    for (size_t i = 0; i < s->count; i++) {
+        const Holdfastpb__Incident *now = incidents_find(list, s->ids[i], &ignored);
+        if (now != NULL && now->last_revision != s->incidents[i]->last_revision)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "incident %" PRIu64 " has continued: stop its cause, and run the "
+                            "command again",
+                            s->ids[i]);
+    }
+    return list != NULL;
+}
+
+static bool selection_undo(struct undo *u, struct selection *s, struct ctl_error *ret_error)
+{
+    struct slice by = ctl_flag_slice(&u->ctl->args, &by_flag);
+    bool loses_user = false;
+    for (size_t n = 0; n < s->count; n++) {
+        const Holdfastpb__Incident *i = s->incidents[n];
+        s->scopes[n] = (struct undo_scope){
+            .prefix = slice_of_pb(i->prefix),
+            .first_revision = i->first_revision,
+            .last_revision = i->last_revision,
+            .user = by.size > 0 || !undo_has_archive(u->ctl) ? by : slice_of_text(i->user),
+            .has_deletions = i->has_deletions,
+            .has_overwrites = i->has_overwrites,
+        };
+        loses_user |= s->scopes[n].user.size == 0 && i->user[0] != '\0';
+    }
+    if (loses_user)
         fputs("Warning: only the archive records users, so this includes such changes by other "
               "users\n",
               u->ctl->errors);
-    if (!scope_undo(u, &scope, (struct undo_period){ 0 }, ret_error))
-        return false;
-    if (!ctl_flag_bool(&u->ctl->args, &restore_dry_run_flag) &&
-        !nearby_check(u, i, &scope, ret_error))
-        return false;
-    i = incident_get(u, id, false, arena, ret_error);
-    return i && (i->last_revision == scope.last_revision ||
-                 ctl_fail(ret_error, CTL_EXIT_ERROR,
-                          "the incident has continued: stop its cause, and run the command again"));
+    return scopes_undo(u, s->scopes, s->count, (struct undo_period){ 0 }, ret_error) &&
+           selection_is_unchanged(u, s, ret_error);
 }
 
-static bool incident_run(struct undo *u, struct ctl_error *ret_error)
+static bool incidents_run(struct undo *u, struct ctl_error *ret_error)
 {
     CTL_ARENA(arena);
-    char *end;
-    uint64_t id = strtoull(ctl_argument(u->ctl, 0), &end, 10);
-    if (id == 0 || *end != '\0')
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "undo takes the ID of an incident, or --prefix and --since");
-    bool ok =
-        ctl_flag_bool(&u->ctl->args, &dismiss_flag) || incident_undo(u, id, &arena, ret_error);
-    if (ok && !ctl_flag_bool(&u->ctl->args, &restore_dry_run_flag)) {
-        ok = incident_get(u, id, true, &arena, ret_error) != NULL;
-        if (ok)
-            fprintf(u->ctl->out, "Incident %" PRIu64 " is resolved.\n", id);
+    const struct ctl_args *args = &u->ctl->args;
+    struct selection s = { .count = args->argument_count };
+    for (size_t i = 0; i < s.count; i++) {
+        char *end;
+        s.ids[i] = strtoull(ctl_argument(u->ctl, i), &end, 10);
+        if (s.ids[i] == 0 || *end != '\0')
+            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                            "undo takes the ID of an incident, or --prefix and --since");
     }
-    return ok;
+    if (!selection_get(u, &s, &arena, ret_error))
+        return false;
+    if (!ctl_flag_bool(args, &dismiss_flag) &&
+        !(selection_await(u, &s, &arena, ret_error) && selection_undo(u, &s, ret_error)))
+        return false;
+    for (size_t i = 0; i < s.count && !ctl_flag_bool(args, &restore_dry_run_flag); i++) {
+        arena_reset(&arena);
+        if (incidents_get(u->client, s.ids[i], &arena, ret_error) == NULL)
+            return false;
+        fprintf(u->ctl->out, "Incident %" PRIu64 " is resolved.\n", s.ids[i]);
+    }
+    return true;
 }
 
 /* ---- the command ---- */
@@ -455,8 +317,7 @@ static bool flags_run(struct undo *u, struct ctl_error *ret_error)
         (scope.first_revision == 0 && period.since_ms == 0))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "without an incident, undo needs both --prefix and --since");
-    scope.has_recreations = scope.user.size > 0;
-    return scope_undo(u, &scope, period, ret_error);
+    return scopes_undo(u, &scope, 1, period, ret_error);
 }
 
 static bool dispatch(struct undo *u, struct ctl_error *ret_error)
@@ -469,13 +330,12 @@ static bool dispatch(struct undo *u, struct ctl_error *ret_error)
     if (has_user && !undo_has_archive(u->ctl))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--by needs --repository, because only the archive records users");
-    if (args->argument_count == 1 && !has_scope)
-        return incident_run(u, ret_error);
+    if (args->argument_count > 0 && !has_scope)
+        return incidents_run(u, ret_error);
     if (args->argument_count > 0 || ctl_flag_bool(args, &dismiss_flag) ||
         (!has_scope && ctl_flag_bool(args, &ctl_yes_flag)))
-        return ctl_fail(
-            ret_error, CTL_EXIT_BAD_ARGS,
-            "name one incident, or else describe the changes with --prefix and --since");
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "name incidents, or else describe the changes with --prefix and --since");
     if (has_scope || has_user)
         return flags_run(u, ret_error);
     Holdfastpb__IncidentsResponse *list = incidents_get(u->client, 0, &arena, ret_error);
@@ -496,19 +356,21 @@ static enum ctl_exit undo_run(struct ctl *ctl)
 
 const struct ctl_command ctl_undo_command = {
     .name = "undo",
-    .arguments = "[<incident> | --prefix <prefix> --since <time>]",
+    .arguments = "[<incident>... | --prefix <prefix> --since <time>]",
     .summary = "Lists incidents, or reverts mistaken deletions and overwrites",
     .details =
-        "Shows the keys that it would restore, and asks. Keys that have changed since, or had\n"
-        "a lease, are left alone and listed; new keys stay. It then reads the keys back, and\n"
-        "fails if any is missing. If it is interrupted, run it again.",
+        "Shows its plan, asks, and then reverts the selected revisions newest first, each one\n"
+        "entirely, even outside the prefix. A revision is left alone if one of its keys has been\n"
+        "written since. It exits 0 only if no deletion or overwrite is left. If it is\n"
+        "interrupted, run it again.",
     .examples = "holdfastctl undo\n"
-                "holdfastctl undo 7\n"
+                "holdfastctl undo 7 9\n"
                 "holdfastctl undo --prefix board/ --since 14:05 --by cleanup-job",
     .is_action = true,
     .run = undo_run,
-    .flags =
-        CTL_COMMAND_FLAGS(&prefix_flag, &since_flag, &until_flag, &by_flag, &restore_dry_run_flag,
-                          &ctl_yes_flag, &dismiss_flag, &source_repository_flag,
-                          &source_cluster_flag, &source_keys_flag, &source_allow_unverified_flag),
+    .flags = CTL_COMMAND_FLAGS(&prefix_flag, &since_flag, &until_flag, &by_flag,
+                               &restore_with_leased_flag, &with_created_flag, &split_flag,
+                               &restore_dry_run_flag, &ctl_yes_flag, &dismiss_flag,
+                               &source_repository_flag, &source_cluster_flag, &source_keys_flag,
+                               &source_allow_unverified_flag),
 };
