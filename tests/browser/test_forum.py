@@ -173,15 +173,15 @@ def test_faulty_job_is_undone(forum, people, tmp_path):
     mara.click("#drill button", "Run the faulty job")
     mara.sees("Nothing here yet.")
     mara.create_topic("tech", "Where is my topic?", "It was here a minute ago.")
-    # A reply deletes an index entry, which undo could not tell from the deletions of a running job.
+    # A reply deletes an index entry, so it would be part of the incident, and be undone, until that has ended.
     wait_until(lambda: not forum.contents(BOARD).keys() & before.keys())
+    lilei.find(".incident")
     mara.write("The others are gone too.")
     lilei.write("第二回")
     later, books = forum.contents(BOARD), forum.contents("forum/in/books/")
 
     mara.open("/tech")
     mara.find(".incident")
-    lilei.find(".incident")
     assert re.match(rf"Incident 1: \d+ keys under {BOARD} ", mara.text(".incident"))
     assert lilei.text(".incident").startswith("事故 1")
     mara.browser.save_screenshot(str(tmp_path / "incident.png"))

@@ -7,7 +7,7 @@ enum {
     TXN_OPS_MAX = 1 << 16,        /* the highest --max-txn-ops */
     REQUEST_BYTES_MIN = 1024,     /* the lowest --max-request-bytes */
     REQUEST_BYTES_MAX = 64 << 20, /* and the highest */
-    PROBE_PRECISION = 256,        /* the last of these parts of a limit is not searched */
+    PROBE_PRECISION_BYTES = 1024, /* each probe that fits becomes a log entry */
 };
 
 /* ---- building a transaction ---- */
@@ -119,7 +119,7 @@ static bool limit_find(struct undo_requests *r, probe_fn *probe, struct slice ke
             *limit = size;
         else
             wanted = size - 1;
-        if (wanted - *limit < *limit / PROBE_PRECISION)
+        if (probe == bytes_probe && wanted - *limit < PROBE_PRECISION_BYTES)
             break;
     }
     return true;

@@ -108,7 +108,8 @@ static bool plan_execute(struct undo *u, struct ctl_error *ret_error)
     char question[80];
     if (planned.revisions[UNDO_PENDING] == 0)
         return true;
-    snprintf(question, sizeof question, "Revert %zu revisions?", planned.revisions[UNDO_PENDING]);
+    snprintf(question, sizeof question, "Revert %zu revision%s?", planned.revisions[UNDO_PENDING],
+             planned.revisions[UNDO_PENDING] == 1 ? "" : "s");
     /* A compare cannot tell that a key was created and deleted while the operator was reading. */
     if (!ctl_confirm(u->ctl, question, ret_error) || !plan_refresh(u, ret_error))
         return false;
