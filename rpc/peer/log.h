@@ -14,6 +14,7 @@
 #ifndef RPC_PEER_LOG_H
 #define RPC_PEER_LOG_H
 
+#include "proto/readiness.h"
 #include "rpc/peer/peer.h"
 
 enum { PEER_LOG_CHANNELS = 17 }; /* one for entries, plus one per probed member */
@@ -25,6 +26,7 @@ struct peer_log_query {
     bool needs_read_index; /* set is_caught_up only after a ReadIndex newer than this query */
     bool is_probe;         /* respond immediately, without entries */
     struct peer_history history;
+    struct readiness_report readiness; /* the reader's; sent only with is_probe */
 };
 
 struct peer_log_response {

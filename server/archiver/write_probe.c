@@ -30,9 +30,16 @@ static bool keys_check(struct repository_job *job)
     return err != FETCH_FAILED;
 }
 
-static bool run(struct repository_job *job)
+bool write_probe_put(struct repository_job *job)
 {
     static const char text[] = "Members write this file to test their access to the repository.\n";
+    enum repository_err err = repository_put(job->repository, WRITE_PROBE_NAME,
+                                             REPOSITORY_IF_ABSENT, slice_of_text(text));
+    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS || repository_job_fail(job);
+}
+
+static bool run(struct repository_job *job)
+{
     const struct write_probe *p = job->options.owner;
     uint8_t byte;
     struct repository_got got;
@@ -41,9 +48,7 @@ static bool run(struct repository_job *job)
     if (p->manifest.text[0] != '\0' &&
         repository_get(job->repository, p->manifest.text, 0, &byte, 1, &got) != REPOSITORY_OK)
         return repository_job_fail(job);
-    enum repository_err err = repository_put(job->repository, WRITE_PROBE_NAME,
-                                             REPOSITORY_IF_ABSENT, slice_of_text(text));
-    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS || repository_job_fail(job);
+    return write_probe_put(job);
 }
 
 static void on_done(struct repository_job *job, bool ok)

@@ -32,6 +32,10 @@ struct write_probe {
     struct object_path manifest; /* "": the archive has no base backup yet */
 };
 
+/* In any job: only the write. A repository checks permission before it finds that the object
+ * exists. */
+bool write_probe_put(struct repository_job *job) MUST_USE;
+
 void write_probe_init(struct write_probe *p, const struct archive *archive);
 
 /* Requests a probe, unless there has been one in this round. */

@@ -178,6 +178,7 @@ Holdfastpb__NodeView *node_view(const struct node *node, struct arena *a)
     view->leader = node->status.leader;
     if (node->peers)
         view->peer_url = (char *)(uintptr_t)peer_net_own_url(node->peers);
+    view->election_timeout_ms = node->options.election_timeout_ms;
     view->is_read_only = node_is_read_only(node);
     view->refuses_clients = node_auth_refusal(node) != ETCD_OK;
     view->is_witness_excluded = node_witness_status(node).is_excluded;

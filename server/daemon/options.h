@@ -136,6 +136,7 @@ struct options {
     const char *standby_of;              /* URL of the archive to follow; "": none */
     struct options_urls standby_members; /* if --standby-of lists peer URLs instead */
     bool standby_allow_no_auth;
+    uint64_t standby_check_interval_ms;
     const char *fork_of; /* not a flag: takes the value of standby_of if there is a stop_at */
     const char *stop_at; /* a time, or the name of a restore point */
     const char *archive_cluster; /* "": the only one */

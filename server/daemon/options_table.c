@@ -169,6 +169,8 @@ static const struct flag *const flags[] = {
     OPTION(standby_allow_no_auth, "standby-allow-no-auth", FLAG_BOOL, "false",
            "with --backup-keys or --require-auth, let a standby or fork serve clients while "
            "authentication is disabled"),
+    OPTION(standby_check_interval_ms, "standby-check-interval", FLAG_DURATION, "1m",
+           "how often a standby checks that it could be promoted", .min = 1000, .max = 3600 * 1000),
     OPTION(
         stop_at, "stop-at", FLAG_TEXT, "",
         "with --standby-of, serve one state: a time, \"10m ago\", a revision or a restore point"),

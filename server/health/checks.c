@@ -25,9 +25,7 @@ enum {
     ELECTIONS_WINDOW_MS = 15 * 60 * 1000,
     DISK_FREE_BYTES_MIN = 2000 * 1000 * 1000,
     QUOTA_WARNING_PERCENT = 80,
-    ARCHIVE_BEHIND_MS_MAX = 60 * 1000,
     DAY_MS = 24 * 3600 * 1000,
-    VERIFICATION_AGE_MS_MAX = 7 * DAY_MS,
 };
 
 const char HEALTH_FIX_QUORUM_FIRST[] =
@@ -360,7 +358,7 @@ static void check_archive(const struct check *c, const Holdfastpb__BackupStats *
         health_note(
             c, HEALTH_FAILED, "Set --backup-keys on all members (docs/backup.md).",
             "nothing is archived: the archive is encrypted, but the leader has no --backup-keys");
-    else if (b->behind_ms > ARCHIVE_BEHIND_MS_MAX)
+    else if (b->behind_ms > HEALTH_ARCHIVE_BEHIND_MS_MAX)
         health_note(c, HEALTH_FAILED, fix, "the archive is %" PRIu64 " s behind",
                     b->behind_ms / 1000);
     else if (b->error[0] != '\0')
@@ -376,7 +374,7 @@ static void check_archive(const struct check *c, const Holdfastpb__BackupStats *
         health_note(c, HEALTH_WARNING,
                     "The leader's log has the reason (runbook: HoldfastFenceCheckFailing).",
                     "the leader cannot check whether another cluster has superseded this one");
-    if (b->verification_age_ms > VERIFICATION_AGE_MS_MAX)
+    if (b->verification_age_ms > HEALTH_VERIFICATION_AGE_MS_MAX)
         health_note(c, HEALTH_WARNING,
                     "Run `holdfastctl backup verify` (runbook: HoldfastArchiveUnverified).",
                     "the backup has not been verified for %" PRIu64 " days",
@@ -384,11 +382,16 @@ static void check_archive(const struct check *c, const Holdfastpb__BackupStats *
     health_note(c, HEALTH_OK, "", "the archive is %" PRIu64 " s behind", b->behind_ms / 1000);
 }
 
-static void check_keys(const struct check *c, const struct health_member *m)
+bool health_has_other_keys(const struct check *c, const struct health_member *m)
 {
     const Holdfastpb__SecurityStats *security = m->report ? m->report->security : NULL;
-    if (c->input->keys && security && security->backup_recipients.len > 0 &&
-        !keys_are_used(c->input->keys, slice_of_pb(security->backup_recipients)))
+    return c->input->keys && security && security->backup_recipients.len > 0 &&
+           !keys_are_used(c->input->keys, slice_of_pb(security->backup_recipients));
+}
+
+static void check_keys(const struct check *c, const struct health_member *m)
+{
+    if (health_has_other_keys(c, m))
         health_note(c, HEALTH_FAILED,
                     "Check --keys. After a rotation, restart the member with the new key file, and "
                     "run `holdfastctl backup now` (docs/backup.md).",

@@ -54,7 +54,7 @@ static void headline_with_quorum(struct health *h)
         headline_set(h, HEALTH_UNKNOWN, "Available: fault tolerance is unknown");
     else if (finding_of(h, "backups", HEALTH_FAILED))
         headline_set(h, HEALTH_WARNING, "Degraded: the backup needs attention");
-    else if (finding_of(h, "standbys", HEALTH_WARNING))
+    else if (finding_of(h, "standbys", HEALTH_WARNING) || finding_of(h, "standbys", HEALTH_FAILED))
         headline_set(h, HEALTH_WARNING, "Degraded: a standby needs attention");
     else if (warning)
         headline_set(h, HEALTH_WARNING, "Available: %s", warning->message);
@@ -108,6 +108,7 @@ void health_assess(const struct health_input *input, struct health *ret_health)
     health_judge_members(&c);
     health_judge_losses(ret_health);
     health_run_checks(&c);
+    health_judge_recovery(&c);
     headline_write(ret_health);
     summary_write(ret_health);
 }

@@ -17,6 +17,7 @@
 
 #include "base/slice.h"
 #include "operations.pb-c.h"
+#include "proto/readiness.h"
 #include "raft/types.h"
 
 enum {
@@ -26,6 +27,7 @@ enum {
     HEALTH_FINDINGS_MAX = 32 * HEALTH_MEMBERS_MAX,
     HEALTH_NAME_BYTES = 64,
     HEALTH_TEXT_BYTES = 256,
+    HEALTH_CELL_BYTES = 32,
     HEALTH_HISTORY_MS = 5 * 60 * 1000, /* of samples that a report should have */
 };
 
@@ -101,6 +103,7 @@ struct health_standby {
     char address[HEALTH_TEXT_BYTES]; /* health_address of its peer URL */
     enum health_status status;
     char text[HEALTH_TEXT_BYTES]; /* a sentence without its subject */
+    struct readiness_report readiness;
 };
 
 enum health_loss_kind {
@@ -118,6 +121,28 @@ struct health_loss {
     uint32_t members;
     size_t voters_left;        /* that are known to be healthy */
     enum health_status status; /* of the service; never HEALTH_WARNING */
+    bool is_single;            /* it counts toward health.tolerance */
+};
+
+enum health_disaster {
+    HEALTH_DISASTER_MEMBER, /* any one, with the others on its host; or the witness */
+    HEALTH_DISASTER_ZONE,
+    HEALTH_DISASTER_REGION, /* all members; the standbys and their repository remain */
+    HEALTH_DISASTER_DISKS,  /* of the members and standbys; the repository remains */
+    HEALTH_DISASTERS,
+};
+
+#define HEALTH_UNKNOWN_MS UINT64_MAX
+
+/* Whether the cluster would recover if the disaster happened now. */
+struct health_recovery {
+    enum health_status status; /* HEALTH_WARNING: nothing is known against it, but it is untested */
+    /* Each of these may be HEALTH_UNKNOWN_MS. */
+    uint64_t loss_ms;                     /* writes that were acknowledged before this survive */
+    uint64_t time_ms;                     /* an estimate, without the operator's own delay */
+    uint64_t shown_ms;                    /* the age of the last evidence that it would */
+    const struct health_standby *standby; /* the one to promote; otherwise NULL */
+    char text[HEALTH_TEXT_BYTES];         /* how, or why not */
 };
 
 struct health_finding {
@@ -154,6 +179,8 @@ struct health {
     /* The worst loss of one member, the witness or a host. A cluster on the loopback interface
      * is meant to have a single host, which therefore does not count. */
     enum health_status tolerance;
+    /* These are no findings, since a cluster may do without zones, standbys or a backup. */
+    struct health_recovery recoveries[HEALTH_DISASTERS];
 
     enum health_status headline_status;
     char headline[HEALTH_TEXT_BYTES];
@@ -167,6 +194,18 @@ struct health {
 };
 
 void health_assess(const struct health_input *input, struct health *ret_health);
+
+/* A row of the table of disasters, as all tools show it. The pointers are static. */
+struct health_recovery_cells {
+    const char *name; /* for scripts */
+    const char *title;
+    const char *answer;
+    char loss[HEALTH_CELL_BYTES];
+    char time[HEALTH_CELL_BYTES];
+    char shown[HEALTH_CELL_BYTES];
+};
+struct health_recovery_cells health_recovery_cells(const struct health *h,
+                                                   enum health_disaster disaster);
 
 /* Returns the named statistic, or 0 if the report is NULL or lacks it. */
 uint64_t health_statistic(const Holdfastpb__MemberStatsResponse *report, const char *name);

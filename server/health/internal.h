@@ -7,6 +7,11 @@
 
 enum { HEALTH_CAUGHT_UP_ENTRIES = 4096 }; /* as for the leader: NODE_BATCH_ENTRIES_MAX */
 
+enum {
+    HEALTH_ARCHIVE_BEHIND_MS_MAX = 60 * 1000,
+    HEALTH_VERIFICATION_AGE_MS_MAX = 7 * 24 * 3600 * 1000,
+};
+
 struct check {
     const struct health_input *input;
     struct health *health;
@@ -21,12 +26,16 @@ void health_read_reports(struct check *c);
 void health_judge_members(const struct check *c);
 void health_judge_losses(struct health *h);
 void health_run_checks(struct check *c);
+void health_judge_recovery(const struct check *c);
 
 void health_check_quorum(const struct check *c);
 void health_check_failure_domains(const struct check *c);
 void health_check_certificates(const struct check *c);
 void health_compare_settings(const struct check *c); /* part of the check of security */
 void health_check_standbys(const struct check *c);
+
+/* Whether the operator has keys, and cannot decrypt what the member archives. */
+bool health_has_other_keys(const struct check *c, const struct health_member *m);
 
 /* HEALTH_OK is recorded only if the check has found nothing else, so every check ends with it. */
 void health_note(const struct check *c, enum health_status status, const char *fix,

@@ -58,16 +58,19 @@ static void loss_add(struct health *h, enum health_loss_kind kind, const char *d
                        health_in_state(h, HEALTH_STATE_CUT_OFF);
     ASSERT(h->loss_count < HEALTH_LOSSES_MAX);
     struct health_loss *loss = &h->losses[h->loss_count++];
-    *loss =
-        (struct health_loss){ kind, domain, lost, voters_left(h, healthy, lost), HEALTH_UNKNOWN };
+    *loss = (struct health_loss){ .kind = kind,
+                                  .domain = domain,
+                                  .members = lost,
+                                  .voters_left = voters_left(h, healthy, lost),
+                                  .status = HEALTH_UNKNOWN };
     if (h->leader && !h->outage && loss->voters_left >= h->quorum_size)
         loss->status = HEALTH_OK;
     else if (h->quorum == HEALTH_QUORUM_LOST || h->outage ||
              (h->leader && voters_left(h, at_best, lost) < h->quorum_size))
         loss->status = HEALTH_FAILED;
-    bool is_single = kind == HEALTH_LOSS_MEMBER || kind == HEALTH_LOSS_WITNESS ||
-                     (kind == HEALTH_LOSS_HOST && !is_on_loopback(h));
-    if (is_single && loss->status > h->tolerance)
+    loss->is_single = kind == HEALTH_LOSS_MEMBER || kind == HEALTH_LOSS_WITNESS ||
+                      (kind == HEALTH_LOSS_HOST && !is_on_loopback(h));
+    if (loss->is_single && loss->status > h->tolerance)
         h->tolerance = loss->status;
 }
 

@@ -19,6 +19,28 @@ static Holdfastpb__Verdict *verdict_add(struct verdicts *all, const char *subjec
     return v;
 }
 
+static bool recoveries_add(const struct health *h, struct arena *a, Holdfastpb__Assessment *to)
+{
+    Holdfastpb__Recovery *items = arena_alloc(a, HEALTH_DISASTERS * sizeof *items);
+    struct health_recovery_cells *cells = arena_alloc(a, HEALTH_DISASTERS * sizeof *cells);
+    to->recoveries = arena_alloc(a, HEALTH_DISASTERS * sizeof *to->recoveries);
+    if (!items || !cells || !to->recoveries)
+        return false;
+    for (enum health_disaster i = 0; i < HEALTH_DISASTERS; i++) {
+        Holdfastpb__Recovery *r = to->recoveries[to->n_recoveries++] = &items[i];
+        cells[i] = health_recovery_cells(h, i);
+        holdfastpb__recovery__init(r);
+        r->disaster = (char *)(uintptr_t)cells[i].title;
+        r->status = (char *)(uintptr_t)health_status_names[h->recoveries[i].status];
+        r->answer = (char *)(uintptr_t)cells[i].answer;
+        r->loss = cells[i].loss;
+        r->time = cells[i].time;
+        r->shown = cells[i].shown;
+        r->text = (char *)(uintptr_t)h->recoveries[i].text;
+    }
+    return true;
+}
+
 Holdfastpb__Assessment *health_message(const struct health *h, struct arena *a)
 {
     size_t count = 2 + h->count + h->standby_count + h->finding_count;
@@ -54,5 +76,5 @@ Holdfastpb__Assessment *health_message(const struct health *h, struct arena *a)
             to->n_alerts++;
         }
     }
-    return to;
+    return recoveries_add(h, a, to) ? to : NULL;
 }

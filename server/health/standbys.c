@@ -10,6 +10,7 @@
 enum {
     SILENT_MS = 5000, /* a standby polls each member in its --standby-of every second */
     BEHIND_S_MAX = 60,
+    UNREADY_MS_MAX = 60 * 1000, /* time for a group to start, or to follow a failover */
 };
 
 static const char fix_absent[] =
@@ -25,7 +26,8 @@ static void standby_add(const struct check *c, struct slice url, const char *fix
 {
     struct health *h = c->health;
     struct slice address = health_address(url);
-    struct health_standby s = { .status = fix ? HEALTH_WARNING : HEALTH_OK };
+    struct health_standby s = { .status = fix ? HEALTH_WARNING : HEALTH_OK,
+                                .readiness = readiness_decode(NULL) };
     struct buffer text = buffer_text(s.address, sizeof s.address);
     buffer_add(&text, address);
     utf8_sanitize(s.address);
@@ -141,6 +143,58 @@ static void check_recalled(const struct check *c, const struct health_member *se
         standby_add(c, url, NULL, "streams from %s and is caught up", sender->name);
 }
 
+/* ---- readiness ---- */
+
+static bool is_at(const struct health_standby *s, struct slice url)
+{
+    return slice_equal(slice_of_text(s->address), health_address(url));
+}
+
+/* A standby's own report is the newest. Among those that members relay, the worst counts. */
+static struct readiness_report readiness_find(const struct check *c, const struct health_standby *s)
+{
+    const struct health *h = c->health;
+    const struct health_input *in = c->input;
+    const Holdfastpb__Readiness *worst = NULL;
+    for (const struct health_source *from = in->sources; from < in->sources + in->count; from++)
+        if (health_is_standby(from->response) && is_at(s, health_standby_url(from)))
+            return readiness_decode(health_is_same_cluster(from->response, c->anchor)
+                                        ? from->response->readiness
+                                        : NULL);
+    for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
+        for (size_t i = 0; m->report && i < m->report->n_standbys; i++) {
+            const Holdfastpb__StandbyStats *relayed = m->report->standbys[i];
+            if (relayed->readiness && is_at(s, slice_of_text(relayed->peer_url)) &&
+                (!worst || relayed->readiness->state > worst->state))
+                worst = relayed->readiness;
+        }
+    }
+    return readiness_decode(worst);
+}
+
+/* The check fails only if no standby is left to fail over to, and that has lasted. */
+static void check_readiness(const struct check *c)
+{
+    struct health *h = c->health;
+    bool has_ready = false;
+    for (struct health_standby *s = h->standbys; s < h->standbys + h->standby_count; s++) {
+        s->readiness = readiness_find(c, s);
+        has_ready |= s->readiness.state == READINESS_READY;
+    }
+    for (struct health_standby *s = h->standbys; s < h->standbys + h->standby_count; s++) {
+        bool has_lasted = s->readiness.unready_ms > UNREADY_MS_MAX;
+        bool is_blocked = readiness_is_blocked(s->readiness.state);
+        if (!is_blocked && !has_lasted && s->readiness.state != READINESS_STALE)
+            continue;
+        s->status = is_blocked && has_lasted && !has_ready ? HEALTH_FAILED : HEALTH_WARNING;
+        snprintf(s->text, sizeof s->text, "%s", readiness_text(s->readiness.state));
+        health_note(c, s->status,
+                    "Run `holdfastctl standby status` for the details (runbook: "
+                    "HoldfastStandbyNotReady).",
+                    "standby %s %s", s->address, s->text);
+    }
+}
+
 void health_check_standbys(const struct check *c)
 {
     const struct health *h = c->health;
@@ -162,6 +216,7 @@ void health_check_standbys(const struct check *c)
             if (!was_asked(in, m->report->standbys[i]->peer_url) &&
                 !has_joined(h, m->report->standbys[i]->peer_url))
                 check_recalled(c, m, m->report->standbys[i]);
+    check_readiness(c);
     if (h->is_restricted && h->backup)
         health_note(c, HEALTH_UNKNOWN, "Run doctor as a user with the root role.",
                     "this user may not list the standbys");

@@ -88,6 +88,7 @@ struct values {
     uint64_t is_standby;
     uint64_t standby_behind_us;
     uint64_t standby_silent_us;
+    uint64_t standby_ready;
     uint64_t standby_follows_member;
     struct log_sender_counters log_sender;
     uint64_t witness_wanted;
@@ -145,6 +146,7 @@ static void read_standby(struct values *v, const struct standby *standby)
     v->is_standby = true;
     v->standby_behind_us = status.behind_ms * 1000;
     v->standby_silent_us = status.silent_ms * 1000;
+    v->standby_ready = status.readiness.state == READINESS_READY;
     v->standby_follows_member = status.member[0] != '\0';
 }
 
@@ -570,6 +572,8 @@ static const struct metric metrics[] = {
       "Time since this standby last caught up with its source, or started; 0 on members." },
     { "holdfast_standby_archive_silent_seconds", AGE, AT(standby_silent_us),
       "Time since this standby saw a write to its repository; 0 while heartbeats arrive." },
+    { "holdfast_standby_ready", GAUGE, AT(standby_ready),
+      "Whether this standby passes the checks of a promotion (1 or 0); 0 on members." },
     { "holdfast_standby_follows_member", GAUGE, AT(standby_follows_member),
       "Whether this standby streams the log from a member, ahead of the archive (1 or 0)." },
     { "holdfast_standby_sent_bytes_total", COUNTER, AT(log_sender.sent_bytes),

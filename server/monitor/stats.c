@@ -18,6 +18,8 @@
 #include "server/monitor/metrics.h"
 #include "server/node/witness.h"
 #include "server/standby/log_sender.h"
+#include "server/standby/probe.h"
+#include "server/standby/standby.h"
 
 static uint64_t failures_of(const struct grpc_method_counters *c)
 {
@@ -201,6 +203,28 @@ static bool fill_inventory(struct archives *archive, struct arena *a,
     return fill_bases(l, a, to->inventory) && fill_restore_points(l, a, to->inventory);
 }
 
+static bool fill_readiness(struct readiness_report report, struct arena *a,
+                           Holdfastpb__Readiness **ret_readiness)
+{
+    *ret_readiness = arena_alloc(a, sizeof **ret_readiness);
+    if (*ret_readiness)
+        **ret_readiness = readiness_encode(&report);
+    return *ret_readiness != NULL;
+}
+
+/* A standby that has stopped polling may be down, so its last report soon counts for nothing. */
+static bool fill_relayed_readiness(const struct log_sender_standby *from, uint64_t now_ms,
+                                   struct arena *a, Holdfastpb__StandbyStats *to)
+{
+    struct readiness_report report = from->readiness;
+    uint64_t age_ms = now_ms - from->probed_ms;
+    if (from->probed_ms == 0 || age_ms > 3 * PROBE_INTERVAL_MS)
+        return true;
+    report.behind_ms += age_ms;
+    report.passed_age_ms += min_u64(age_ms, UINT64_MAX - report.passed_age_ms);
+    return fill_readiness(report, a, &to->readiness);
+}
+
 static bool fill_standbys(const struct monitor *p, struct arena *a,
                           Holdfastpb__MemberStatsResponse *to)
 {
@@ -222,6 +246,8 @@ static bool fill_standbys(const struct monitor *p, struct arena *a,
         standbys[i].silent_ms = from[i].served_ms != 0 ? now_ms - from[i].served_ms : UINT64_MAX;
         standbys[i].unseen_ms =
             from[i].seen_ms != 0 ? max_u64(now_ms - from[i].seen_ms, 1) : UINT64_MAX;
+        if (!fill_relayed_readiness(&from[i], now_ms, a, &standbys[i]))
+            return false;
         to->standbys[to->n_standbys++] = &standbys[i];
     }
     return true;
@@ -295,6 +321,8 @@ static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, str
     to->version = (char *)(uintptr_t)HOLDFAST_VERSION;
     return metrics_fill(p, a, to) && fill_methods(p, a, to) && fill_slowest(api, a, to) &&
            fill_backup(p->archive, a, to) && fill_tls(p, a, to) &&
+           (!p->standby ||
+            fill_readiness(standby_status(p->standby).readiness, a, &to->readiness)) &&
            (!request->gathers || fill_view(p, a, to)) &&
            (!request->lists_standbys || fill_standbys(p, a, to)) &&
            (!request->lists_backups || fill_inventory(p->archive, a, to)) &&

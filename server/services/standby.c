@@ -40,6 +40,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
     struct recipient_texts recipients;
     response.n_backup_recipients = recipients_format(api->options.backup_keys, &recipients);
     response.backup_recipients = recipients.items;
+    Holdfastpb__Readiness readiness;
     if (api->options.standby) {
         const struct raft_pos fence = { .term = r->fence_term, .index = r->fence_index };
         if (r->promotes)
@@ -69,6 +70,9 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.check_error = (char *)(uintptr_t)status.check_error;
         response.check_heartbeat = status.check_heartbeat.number;
         response.check_heartbeat_timeout_ms = status.check_heartbeat.timeout_ms;
+        readiness = readiness_encode(&status.readiness);
+        response.readiness = &readiness;
+        response.readiness_error = (char *)(uintptr_t)status.readiness_error;
         response.requires_auth = node_requires_auth(api->options.node);
         response.lacks_auth = response.requires_auth && !response.has_auth;
         response.is_below_min_point = !node_min_point_is_reached(api->options.node);

@@ -1,11 +1,10 @@
-/* group_check.h: checks, before a switchover stops writes, that the standby's group could form a
- * cluster.
+/* group_check.h: checks that the standby's group could form a cluster, for readiness.h.
  *
  * The standby polls the rest of its group. Each of them reports its position in a request of its
  * own, which proves that both directions work. The check passes once a majority, including this
  * standby, has applied what this one had when the check began.
  *
- * Owner:    the standby (embedded). Set `config`, and zero the rest.
+ * Owner:    the readiness check (embedded). Set `config`, and zero the rest.
  * Lifetime: it may be freed once is_sending is false.
  * Thread:   the loop's; requests are sent in jobs.
  * Bounds:   a check ends within GROUP_CHECK_MS and one round of requests. */

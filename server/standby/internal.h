@@ -1,6 +1,6 @@
 /* internal.h: the state of the standby role. read.c follows the archive, succeed.c stores the
  * record of a promotion, and standby.c chooses the next step and reports status. One job runs at a
- * time, apart from those of the log receiver and the group check. A promotion may also leave behind
+ * time, apart from those of the log receiver and readiness.c. A promotion may also leave behind
  * a job that hangs. */
 #ifndef SERVER_STANDBY_INTERNAL_H
 #define SERVER_STANDBY_INTERNAL_H
@@ -9,9 +9,9 @@
 #include "server/archiver/appender.h"
 #include "server/archiver/successor.h"
 #include "server/standby/archive_cursor.h"
-#include "server/standby/group_check.h"
 #include "server/standby/log_receiver.h"
 #include "server/standby/promotion.h"
+#include "server/standby/readiness.h"
 #include "server/standby/silence.h"
 #include "server/standby/standby.h"
 
@@ -47,36 +47,13 @@ struct pending_promotion {
     struct error refusal;  /* why the last one was abandoned */
 };
 
-/* The state of standby_check_promotion. */
-struct promotion_dry_run {
-    bool is_requested; /* its job has not started */
-    bool is_running;
-    char instead_of[TIMELINE_WRITER_BYTES];
-    struct raft_pos applied;    /* the entry whose timeline is checked */
-    struct error check_error;   /* the last result */
-    struct heartbeat found;     /* written by the job */
-    struct heartbeat heartbeat; /* what the last finished job found */
-};
-
-/* What a job needs in order to judge the current timeline on behalf of a promotion. */
-struct promotion_view {
-    bool is_active; /* the operator has requested a promotion, or its dry run */
-    uint64_t standby_id;
-    uint64_t epoch;           /* of the applied state */
-    uint64_t requested_index; /* the applied index when it was requested */
-    uint64_t fence_index;     /* of the entry that fenced the cluster for a switchover; 0: none */
-    char instead_of[TIMELINE_WRITER_BYTES];
-    bool without_archive;
-};
-
 struct standby {
     const struct role_config *config;
     enum standby_state state;
     const char *replace_reason; /* static; for STANDBY_REPLACING */
     bool is_replaced_archived;  /* the archive has all writes of the data that is replaced */
     struct pending_promotion promotion;
-    struct promotion_dry_run dry_run;
-    struct group_check group_check; /* the other half of the dry run */
+    struct readiness readiness;
     struct late_join late_join;
     struct lifecycle_event next_role; /* EVENT_NONE: none */
     struct role_change change;
@@ -140,6 +117,8 @@ void standby_done(struct standby *s);
 /* Records an archive failure, and schedules a retry. */
 void standby_fail(struct standby *s, const char *why);
 
+bool standby_error_is_about_keys(const char *why);
+
 /* Abandons the promotion, and tells the operator why. */
 void standby_refuse(struct standby *s, const char *why);
 
@@ -158,7 +137,6 @@ bool succeed_check(const struct promotion_view *view, const struct timeline_reco
 
 /* Starts the job that stores the record. If it becomes current, next_role gets its first term. */
 void succeed_begin(struct standby *s);
-void succeed_dry_run_begin(struct standby *s);
 
 /* ---- read.c ---- */
 

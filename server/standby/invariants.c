@@ -58,7 +58,7 @@ void standby_check_invariants(const struct standby *s)
     ASSERT(s->state != STANDBY_REPLACING || s->replace_reason);
     /* Otherwise it would serve the wrong state again after a restart. */
     ASSERT(s->state != STANDBY_INCONSISTENT || node_min_point_is_invalidated(node));
-    ASSERT(!s->dry_run.is_running || s->job.is_running);
+    ASSERT(!s->readiness.request.is_running || s->readiness.is_checking);
     ASSERT(!s->late_join.is_running || !(s->job.is_running || s->change.is_running));
     check_log_receiver(&s->log_receiver);
     check_promotion(s);

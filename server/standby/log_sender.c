@@ -267,8 +267,11 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
         return;
     }
     const char *conflict = node_conflict_refusal(r->options.node, query->history);
-    if (query->is_probe && !conflict)
-        standby_seen(r, query->peer_url);
+    if (query->is_probe && !conflict) {
+        struct log_sender_standby *item = standby_seen(r, query->peer_url);
+        item->probed_ms = item->seen_ms;
+        item->readiness = query->readiness;
+    }
     if (conflict || query->is_probe) {
         response_send(r->options.node, reader,
                       &(struct peer_log_response){ .refusal = conflict ? conflict : "" });

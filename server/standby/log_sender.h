@@ -22,6 +22,7 @@
 
 #include "backup/format/keys.h"
 #include "base/component.h"
+#include "proto/readiness.h"
 #include "rpc/peer/peer.h"
 #include "server/node/node.h"
 
@@ -50,6 +51,8 @@ struct log_sender_standby {
     uint64_t index;                        /* of its last entry */
     uint64_t served_ms; /* io_now_ms of its last query that was not refused; 0: none */
     uint64_t seen_ms;   /* of that query or its last probe; 0: none */
+    uint64_t probed_ms; /* of that probe; 0: none */
+    struct readiness_report readiness; /* as of then */
 };
 
 struct log_sender;

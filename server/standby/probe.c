@@ -126,7 +126,8 @@ static void member_query(struct probe_member *m)
     struct node *node = m->probe->node;
     m->request.query = (struct peer_log_query){ .cluster_id = node_status(node).cluster_id,
                                                 .is_probe = true,
-                                                .history = node_history(node) };
+                                                .history = node_history(node),
+                                                .readiness = m->probe->readiness };
     m->is_querying = true;
     if (node_log_request(node, &m->request) != PEER_OK)
         member_end(m);

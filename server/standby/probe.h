@@ -45,6 +45,7 @@ struct probe_report {
 struct probe {
     struct io *io;
     struct node *node;
+    struct readiness_report readiness; /* sent with each query; the owner keeps it current */
     size_t member_count;
     struct probe_member members[PROBE_MEMBERS_MAX];
     bool is_ahead, is_pending;   /* whether the next two are valid */

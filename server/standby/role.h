@@ -37,6 +37,7 @@ struct role_config {
     struct wire_filter *filter;     /* for their URLs */
     promotion_request_fn *send_request;
     uint64_t election_timeout_ms;
+    uint64_t check_interval_ms;     /* of readiness.h */
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     repository_open_fn *open;
     void (*restart)(void *owner, enum exit_code code, const char *text);

@@ -253,8 +253,6 @@ static void follow_turn(struct standby *s, uint64_t now_ms)
     point_hash_keep(s);
     if (s->pending_segment.block)
         standby_read_feed(s);
-    else if (s->dry_run.is_requested)
-        succeed_dry_run_begin(s);
     else if (now_ms >= s->job.not_before_ms && node_follow_is_applied(s->config->node))
         follow_step(s, now_ms);
     if (is_busy(s))
@@ -287,10 +285,11 @@ static void stall_turn(struct standby *s, uint64_t now_ms)
 
 void standby_turn_end(struct standby *s, uint64_t now_ms)
 {
+    s->probe.readiness = standby_status(s).readiness;
     probe_turn_end(&s->probe);
     switchover_check(s);
     log_receiver_turn_end(&s->log_receiver, standby_may_follow_members(s), standby_is_fenced(s));
-    group_check_turn_end(&s->group_check, s->state == STANDBY_FOLLOWING);
+    readiness_turn_end(&s->readiness, now_ms);
     if (s->job.is_running)
         stall_turn(s, now_ms);
     if (is_busy(s))
@@ -319,12 +318,13 @@ void standby_turn_end(struct standby *s, uint64_t now_ms)
 void standby_init(struct standby *s, const struct role_config *config)
 {
     s->config = config;
-    s->late_join.config = s->group_check.config = config;
+    s->late_join.config = config;
     s->change = (struct role_change){ .config = config, .on_failure = on_role_change_failure };
     s->needs_rescan = true;
     s->stalled_ms = UINT64_MAX;
     s->opened_ms = s->progress_ms = s->responded_ms = io_now_ms(config->io);
     role_job_init(&s->job, config, s);
+    readiness_init(&s->readiness, s);
     probe_init(&s->probe, config->io, config->node, config->members, config->member_count);
     log_receiver_init(&s->log_receiver,
                       &(struct log_receiver_options){ .io = config->io,
@@ -342,19 +342,21 @@ void standby_stop(struct standby *s)
     role_change_stop(&s->change);
     log_receiver_stop(&s->log_receiver);
     probe_stop(&s->probe);
+    readiness_stop(&s->readiness);
     repository_job_stop(&s->job);
 }
 
 bool standby_is_idle(const struct standby *s)
 {
     return !is_busy(s) && s->log_receiver.step != LOG_RECEIVER_UNPACKING &&
-           !s->group_check.is_sending;
+           readiness_is_idle(&s->readiness);
 }
 
 void standby_done(struct standby *s)
 {
     pending_segment_drop(&s->pending_segment);
     appender_close(&s->backfill);
+    readiness_done(&s->readiness);
     repository_job_close(&s->job);
 }
 
@@ -362,9 +364,9 @@ void standby_done(struct standby *s)
 
 void standby_check_promotion(struct standby *s, const char *instead_of)
 {
-    s->dry_run.is_requested = true;
-    group_check_begin(&s->group_check);
-    snprintf(s->dry_run.instead_of, sizeof s->dry_run.instead_of, "%s", instead_of);
+    struct readiness *r = &s->readiness;
+    r->request.is_waiting = true;
+    snprintf(r->request.instead_of, sizeof r->request.instead_of, "%s", instead_of);
 }
 
 /* No user has a name that does not fit, so such a caller counts as anonymous. */
@@ -408,7 +410,7 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
 /* ---- status ---- */
 
 /* Errors reach the standby as text, through several layers. */
-static bool is_about_keys(const char *why)
+bool standby_error_is_about_keys(const char *why)
 {
     return strstr(why, container_strerror(CONTAINER_E_NO_KEY)) ||
            strstr(why, container_strerror(CONTAINER_E_SIGNER)) || strstr(why, "--backup-keys") ||
@@ -423,7 +425,7 @@ struct standby_status standby_status(const struct standby *s)
     /* The end of the archive proves nothing while a member is known to have more. */
     if (caught_up_ms > probe_behind_since_ms(&s->probe))
         caught_up_ms = probe_behind_since_ms(&s->probe);
-    return (struct standby_status){
+    struct standby_status status = {
         .index = node_machine_state(s->config->node)->applied.index,
         .wall_ms = s->wall_ms > s->log_receiver.wall_ms ? s->wall_ms : s->log_receiver.wall_ms,
         .quiet_ms = caught_up_ms == 0 ? UINT64_MAX : now_ms - caught_up_ms,
@@ -435,18 +437,23 @@ struct standby_status standby_status(const struct standby *s)
         .members_error = s->log_receiver.last_error.message,
         .is_promoted = standby_is_promoting(s) && s->state != STANDBY_INCONSISTENT,
         .last_error = s->job.last_error.message,
-        .lacks_key = is_about_keys(s->job.last_error.message),
+        .lacks_key = standby_error_is_about_keys(s->job.last_error.message),
         .lease_wait_ms =
             s->promotion.lease_end_ms > now_ms ? s->promotion.lease_end_ms - now_ms : 0,
         .refusal = standby_is_promoting(s) && s->state == STANDBY_INCONSISTENT
                        ? HASH_MISMATCH_TEXT
                        : s->promotion.refusal.message,
-        .is_checking =
-            s->dry_run.is_requested || s->dry_run.is_running || s->group_check.is_checking,
-        .check_error = error_is_set(&s->dry_run.check_error) ? s->dry_run.check_error.message
-                                                             : s->group_check.result.message,
-        .check_heartbeat = s->dry_run.heartbeat,
+        .is_checking = s->readiness.request.is_waiting || s->readiness.request.is_running,
+        .check_error = s->readiness.request.error.message,
+        .check_heartbeat = s->readiness.request.heartbeat,
+        .readiness = readiness_report(&s->readiness),
     };
+    readiness_judge(&s->readiness, &status.readiness_error);
+    status.readiness.behind_ms = status.behind_ms;
+    status.readiness.term = node_machine_state(s->config->node)->applied.term;
+    status.readiness.is_streaming = status.member[0] != '\0';
+    status.readiness.is_archive_silent = status.silent_ms > 0;
+    return status;
 }
 
 bool standby_has_fence(const struct standby *s, struct raft_pos fence)

@@ -14,6 +14,7 @@
 #define SERVER_STANDBY_STANDBY_H
 
 #include "backup/format/heartbeat.h"
+#include "proto/readiness.h"
 #include "server/node/node.h"
 
 struct standby;
@@ -34,11 +35,12 @@ struct standby_status {
     bool is_checking;          /* standby_check_promotion has no result yet */
     const char *check_error;   /* the last result of that check; "": it passed */
     struct heartbeat check_heartbeat; /* the cluster's newest, according to that check */
+    struct readiness_report readiness;
+    const char *readiness_error; /* the details, if it cannot be promoted; otherwise "" */
 };
 struct standby_status standby_status(const struct standby *s);
 
-/* Starts a dry run of a promotion, which reads the repository but writes nothing, and checks the
- * rest of the group (group_check.h). standby_status reports the result. */
+/* Starts a dry run of a promotion (readiness.h). standby_status reports the result. */
 void standby_check_promotion(struct standby *s, const char *instead_of);
 
 /* Whether the standby has applied the log up to `fence`, where a switchover stopped writes, and

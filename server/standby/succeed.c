@@ -39,21 +39,34 @@ static bool is_overridden(const struct promotion_view *v, const struct timeline_
 
 /* A promotion that replaces one whose cluster never archived anything continues that one's parent,
  * which may have later entries. */
-enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
-                                    struct archive_cursor *ret_cursor)
+enum cursor_err succeed_cursor_find_to(const struct succeed_context *c,
+                                       struct timeline_record target, struct raft_pos at,
+                                       struct archive_cursor *ret_cursor)
 {
-    struct repository *r = s->job.repository;
-    struct error *error = &s->job.error;
-    struct timeline_record target;
+    struct repository *r = c->job->repository;
+    struct error *error = &c->job->error;
     struct timeline_end end;
-    if (!timelines_current(r, s->cluster_id, &target, error) ||
-        !timeline_keys_check(&target, error))
-        return ARCHIVE_CURSOR_FAILED;
-    if (target.epoch != s->own.epoch && is_overridden(&s->view, &target) &&
+    if (target.epoch != c->own.epoch && is_overridden(c->view, &target) &&
         (!timelines_end_find(r, &target, &end, error) ||
          (end.is_empty && timelines_parent(r, &target, error) == FETCH_FAILED)))
         return ARCHIVE_CURSOR_FAILED;
-    return archive_cursor_find_to(r, &target, s->own, at, ret_cursor, error);
+    return archive_cursor_find_to(r, &target, c->own, at, ret_cursor, error);
+}
+
+static struct succeed_context context_of(struct standby *s)
+{
+    return (struct succeed_context){ &s->job, &s->view, s->cluster_id, s->own };
+}
+
+enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
+                                    struct archive_cursor *ret_cursor)
+{
+    const struct succeed_context c = context_of(s);
+    struct timeline_record target;
+    if (!timelines_current(s->job.repository, s->cluster_id, &target, &s->job.error) ||
+        !timeline_keys_check(&target, &s->job.error))
+        return ARCHIVE_CURSOR_FAILED;
+    return succeed_cursor_find_to(&c, target, at, ret_cursor);
 }
 
 bool succeed_check(const struct promotion_view *v, const struct timeline_record *current,
@@ -80,43 +93,57 @@ bool succeed_check(const struct promotion_view *v, const struct timeline_record 
                      summary.text);
 }
 
-static bool head_read(struct standby *s, struct timeline_head *ret_head)
+bool succeed_head_read(const struct succeed_context *c, struct timeline_head *ret_head)
 {
-    if (!timelines_head(s->job.repository, s->cluster_id, ret_head, &s->job.error) ||
-        !timeline_keys_check(&ret_head->current, &s->job.error))
+    if (!timelines_head(c->job->repository, c->cluster_id, ret_head, &c->job->error) ||
+        !timeline_keys_check(&ret_head->current, &c->job->error))
         return false;
     if (error_is_set(&ret_head->unreadable))
-        return error_set(&s->job.error, "%s", ret_head->unreadable.message);
-    return ret_head->current.history == s->own.history ||
-           error_set(&s->job.error,
+        return error_set(&c->job->error, "%s", ret_head->unreadable.message);
+    return ret_head->current.history == c->own.history ||
+           error_set(&c->job->error,
                      "the current timeline does not belong to this standby's history");
 }
 
 /* A record fences the cluster only in its first repository. The standby learns the number of the
  * newest record there from the log. Returns false if it cannot tell; otherwise sets `unfit` if this
  * is another repository. */
-static bool repository_check(struct standby *s, const struct timeline_record *current,
-                             struct error *unfit)
+bool succeed_repository_check(const struct succeed_context *c,
+                              const struct timeline_record *current,
+                              struct heartbeat *ret_heartbeat, struct error *unfit)
 {
     static const char remedy[] =
         "Check the standby's --backup-repository. If there is no better one, make sure that the "
         "old "
         "members never start again, and run: standby promote --without-archive";
-    struct heartbeat heartbeat;
-    if (!heartbeat_find(s->job.repository, &current->id, &heartbeat, &s->job.error))
+    if (!heartbeat_find(c->job->repository, &current->id, ret_heartbeat, &c->job->error))
         return false;
-    if (heartbeat.is_secondary)
+    if (ret_heartbeat->is_secondary)
         error_set(unfit,
                   "this standby's repository is not the cluster's first --backup-repository, so it "
                   "cannot fence the cluster. %s",
                   remedy);
-    else if (current->number < s->own.timeline)
+    else if (current->number < c->own.timeline)
         error_set(unfit,
                   "the cluster has reached timeline %" PRIu32
                   ", but this standby's repository ends at %" PRIu32
                   ", so the cluster has moved to another one, or it was rolled back. %s",
-                  s->own.timeline, current->number, remedy);
+                  c->own.timeline, current->number, remedy);
     return true;
+}
+
+static bool head_read(struct standby *s, struct timeline_head *ret_head)
+{
+    const struct succeed_context c = context_of(s);
+    return succeed_head_read(&c, ret_head);
+}
+
+static bool repository_check(struct standby *s, const struct timeline_record *current,
+                             struct error *unfit)
+{
+    const struct succeed_context c = context_of(s);
+    struct heartbeat heartbeat;
+    return succeed_repository_check(&c, current, &heartbeat, unfit);
 }
 
 /* ---- the record ---- */
@@ -204,54 +231,4 @@ void succeed_begin(struct standby *s)
     s->is_recorded = false;
     error_clear(&s->verdict);
     repository_job_begin(&s->job, record_run, record_done);
-}
-
-/* ---- the dry run ---- */
-
-/* `cursor` may be out of date while the standby follows a member, so the timeline is looked up. */
-static bool dry_run(struct repository_job *job)
-{
-    struct standby *s = job->options.owner;
-    struct archive_cursor cursor;
-    struct timeline_head head;
-    struct heartbeat heartbeat;
-    if (!head_read(s, &head) || !succeed_check(&s->view, &head.current, &job->error) ||
-        !heartbeat_find(job->repository, &head.current.id, &heartbeat, &job->error))
-        return false;
-    s->dry_run.found = head.current.epoch == s->view.epoch ? heartbeat : (struct heartbeat){ 0 };
-    struct error unfit = { "" };
-    if (!repository_check(s, &head.current, &unfit))
-        return false;
-    if (error_is_set(&unfit))
-        return error_set(&job->error, "%s", unfit.message);
-    if (head.current.epoch == s->view.epoch && heartbeat.number == 0)
-        return error_set(&job->error,
-                         "the cluster has written no heartbeat to this standby's repository, which "
-                         "must be the cluster's first --backup-repository");
-    enum cursor_err err = succeed_cursor_find(s, s->dry_run.applied, &cursor);
-    if (err == ARCHIVE_CURSOR_DIVERGED)
-        return error_set(&job->error, "its log has diverged from the current timeline");
-    if (err == ARCHIVE_CURSOR_OK && cursor.base_index > 0)
-        return error_set(&job->error, LOG_ENDS_EARLY_TEXT);
-    return err == ARCHIVE_CURSOR_OK &&
-           archive_cursor_check_end(&cursor, UINT64_MAX, &job->error) == ARCHIVE_CURSOR_END_REACHED;
-}
-
-static void dry_run_done(struct repository_job *job, bool ok)
-{
-    struct standby *s = job->options.owner;
-    s->dry_run.is_running = false;
-    s->dry_run.heartbeat = s->dry_run.found;
-    error_set(&s->dry_run.check_error, "%s", ok ? "" : job->error.message);
-}
-
-void succeed_dry_run_begin(struct standby *s)
-{
-    s->dry_run.is_requested = false;
-    s->dry_run.is_running = true;
-    s->dry_run.applied = node_machine_state(s->config->node)->applied;
-    job_prepare(s, s->dry_run.instead_of);
-    s->view.is_active = true;
-    s->view.requested_index = s->dry_run.applied.index;
-    repository_job_begin(&s->job, dry_run, dry_run_done);
 }

@@ -326,6 +326,9 @@ static enum repository_err kind_put_commit(struct repository_put *put)
         return unavailable(put->repository);
     if (fault == FAKE_REPOSITORY_FULL)
         return repository_fail(put->repository, REPOSITORY_E_FULL, "storage exhausted");
+    if (host && host->is_read_only)
+        return repository_fail(put->repository, REPOSITORY_E_DENIED, "%s: access denied",
+                               put->name);
     if (host && host->has_late_puts)
         return put_delay(p, host);
     const struct object *existing = object_find(v, put->name);

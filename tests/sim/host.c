@@ -195,7 +195,9 @@ static bool join_request(const char *url, struct wire_filter *filter,
     if (!h || caller->is_dead || h->proc->is_paused || !sim_host_inspect(h) ||
         h->drops_join_queries)
         return false;
-    if (caller->host->restore && sim_net_link(&h->sim->net, caller->host->index, h->index)->blocked)
+    bool is_checked =
+        caller->host->restore || (h->sim->has_operator && query->kind >= PEER_JOIN_POLL);
+    if (is_checked && sim_net_link(&h->sim->net, caller->host->index, h->index)->blocked)
         return false;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_on_join(sim_host_node(h), query, ret_answer);

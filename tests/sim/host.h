@@ -118,6 +118,7 @@ struct sim_host {
     uint32_t repository_call_us;       /* the latency of each call to it */
     uint32_t lookup_ms;                /* each repository or witness job first waits for DNS */
     bool cannot_list_log;              /* the rest of the repository works for it */
+    bool is_read_only;                 /* the repository denies its puts */
     bool has_late_puts;                /* its puts time out, and may take effect later */
     enum exit_code expected_exit_code; /* expected by a scenario; suppresses the restart */
     struct event late_write;           /* lands the writes of a dead process */

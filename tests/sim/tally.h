@@ -9,7 +9,7 @@
 
 #include "base/assert.h"
 
-enum { TALLY_ROWS_MAX = 96, TALLY_NAME_BYTES = 60 };
+enum { TALLY_ROWS_MAX = 128, TALLY_NAME_BYTES = 60 };
 
 struct tally {
     uint32_t count;

@@ -19,6 +19,7 @@ export const cluster = {
   alerts: [],
   standbys: [],
   witness: undefined,
+  recoveries: [], // the Recovery messages, each with a level
   isRestricted: false, // the user lacks the root role
   isStandby: false,    // the page is served by a standby, which is then the only entry in `members`
   isStale: false,      // the member that serves the page did not respond
@@ -188,6 +189,7 @@ async function refreshAssessment() {
   cluster.alerts = (a.alerts ?? []).map(readVerdict);
   cluster.standbys = (a.standbys ?? []).map(readVerdict);
   cluster.witness = a.witness && { ...readVerdict(a.witness), problem: a.view.state.witness.problem };
+  cluster.recoveries = (a.recoveries ?? []).map((r) => ({ ...r, level: LEVELS[r.status] }));
   cluster.spares = spares.map((s) => ({ name: s.name, zone: s.zone ?? "", url: s.peer_urls?.[0] ?? "" }));
   cluster.members = cluster.isStandby
     ? [updateMember({ id: cluster.self, subject: "standby", status: "unknown", text: "running", has_report: true },

@@ -28,6 +28,7 @@ FILE_BYTES(kubernetes_js, "kubernetes.js");
 FILE_BYTES(leases_js, "leases.js");
 FILE_BYTES(main_js, "main.js");
 FILE_BYTES(overview_js, "overview.js");
+FILE_BYTES(recovery_js, "recovery.js");
 FILE_BYTES(strips_js, "strips.js");
 FILE_BYTES(users_js, "users.js");
 FILE_BYTES(value_js, "value.js");
@@ -65,6 +66,7 @@ static const struct console_file {
     { "/console/leases.js", js_type, leases_js, leases_js_end },
     { "/console/main.js", js_type, main_js, main_js_end },
     { "/console/overview.js", js_type, overview_js, overview_js_end },
+    { "/console/recovery.js", js_type, recovery_js, recovery_js_end },
     { "/console/strips.js", js_type, strips_js, strips_js_end },
     { "/console/users.js", js_type, users_js, users_js_end },
     { "/console/value.js", js_type, value_js, value_js_end },

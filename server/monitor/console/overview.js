@@ -2,6 +2,7 @@
 
 import { cluster, findings, memberOf, onChange, quantile, statOf } from "./cluster.js";
 import { bytes, clock, duration, h, headRow, number, plural, show } from "./dom.js";
+import { recoveryTable } from "./recovery.js";
 import { strips } from "./strips.js";
 
 // ---- fault tolerance ----
@@ -212,7 +213,7 @@ function limitTable() {
 }
 
 export function open(root) {
-  const draw = () => show(root, headline(), memberTable(), strips(draw),
+  const draw = () => show(root, headline(), memberTable(), recoveryTable(), strips(draw),
     latencyTable(), h("div", { class: "columns" }, callTable(), slowTable(), limitTable()));
   draw();
   return onChange(draw);

@@ -325,6 +325,30 @@ static void roll_back(struct action *a)
     archive_roll_back(a->world, 1 + below(a, ROLLBACK_PUTS_MAX));
 }
 
+/* ---- disasters ---- */
+
+/* Earlier actions seldom leave much that is survivable, so the operator often tidies up first. */
+static void disaster(struct action *a)
+{
+    enum { TIDY_MS = 5000 };
+    struct world *w = a->world;
+    enum health_disaster kind = one_in(a, 3) ? HEALTH_DISASTER_REGION : below(a, HEALTH_DISASTERS);
+    if (one_in(a, 2)) {
+        world_heal(w);
+        WORLD_EACH (h, w)
+            if (is_down(h))
+                world_start(h, h->flags);
+        world_advance(w, TIDY_MS);
+    }
+    uint32_t site = likely_host(a, is_primary)->site;
+    for (uint32_t other = 0; other < WORLD_SITES && kind == HEALTH_DISASTER_REGION; other++) {
+        uint32_t flaw = below(a, 2 * DISASTER_FLAWS);
+        if (other != site && flaw < DISASTER_FLAWS)
+            disaster_flaw_inject(w, other, flaw, one_in(a, 2));
+    }
+    disaster_try(w, site, kind, &a->rng);
+}
+
 /* ---- a run ---- */
 
 static const struct {
@@ -343,6 +367,7 @@ static const struct {
     { "promote", promote, 11 },
     { "switch", switch_over, 7 },
     { "unfence", unfence, 7 },
+    { "disaster", disaster, 9 },
     { "prune", prune, 3 },
     { "test restore", drill, 3 },
     { "repository fault or pause", fault, 11 },
@@ -381,6 +406,8 @@ static struct world_shape shape_choose(uint64_t seed)
     shape.streams = one_in(&a, 3);
     shape.has_twin = shape.sizes[0] == 1 && !one_in(&a, 4);
     shape.lookup_ms = one_in(&a, 2) ? below(&a, 12000) : 0;
+    shape.zones = one_in(&a, 4) ? "aab" : "abc";
+    shape.machines = one_in(&a, 4) ? "xyy" : "xyz";
     return shape;
 }
 

@@ -18,7 +18,7 @@ enum {
     BASE_INTERVAL_MS = 8000, /* below the flag's minimum, so that there is something to prune */
     SLOW_CALL_US = 400000,
     TEXT_BYTES = 256,
-    FLAGS_MAX = 12,
+    FLAGS_MAX = 16,
 };
 
 /* ---- sites ---- */
@@ -110,6 +110,11 @@ static void flags_apply(struct world_host *h)
     snprintf(texts[n++], size, "--backup-lease=%s", w->shape.has_lease ? "true" : "false");
     snprintf(texts[n++], size, "--force-new-cluster=%s", h->flags.forces ? "true" : "false");
     snprintf(texts[n++], size, "--supersede-timeline=%" PRIu32, h->flags.supersedes);
+    snprintf(texts[n++], size, "--standby-check-interval=%dms", WORLD_CHECK_INTERVAL_MS);
+    if (w->shape.zones)
+        snprintf(texts[n++], size, "--zone=%c", w->shape.zones[h - world_site(w, h->site)]);
+    if (w->shape.machines)
+        snprintf(texts[n++], size, "--host-id=%c", w->shape.machines[h - world_site(w, h->site)]);
     if (w->shape.restoring_initial_count != 0) {
         snprintf(texts[n++], size, "--if-empty=restore");
         h->host->restore = archive_stage;
@@ -318,8 +323,8 @@ void world_force_without_archive(struct world_host *h, struct world_flags flags)
 
 void world_fault_set(struct world_host *h, enum world_fault fault)
 {
-    static const char *const names[WORLD_FAULT_COUNT] = { "none", "cut off",   "slow",
-                                                          "hung", "late puts", "paused" };
+    static const char *const names[WORLD_FAULT_COUNT] = { "none",      "cut off",   "slow",  "hung",
+                                                          "late puts", "read-only", "paused" };
     struct sim_host *host = h->host;
     if (fault == h->fault || host->sim->has_failed)
         return;
@@ -334,6 +339,7 @@ void world_fault_set(struct world_host *h, enum world_fault fault)
     host->repository_call_us = fault == WORLD_SLOW ? SLOW_CALL_US : 0;
     host->lookup_ms = fault == WORLD_SLOW ? h->world->shape.lookup_ms : 0;
     host->has_late_puts = fault == WORLD_LATE_PUTS;
+    host->is_read_only = fault == WORLD_READ_ONLY;
     fake_repository_land_late_puts(host->sim->fake_repository);
     if (fault == WORLD_PAUSED)
         sim_host_pause(host);

@@ -11,13 +11,14 @@
 #define TESTS_SIM_OPERATOR_WORLD_H
 
 #include "backup/restore/recovery_target.h"
+#include "server/health/health.h"
 #include "tests/sim/directory.h"
 #include "tests/sim/disk_copy.h"
 #include "tests/sim/operator/oracle.h"
 #include "tests/sim/operator/tool.h"
 #include "tests/sim/tally.h"
 
-enum { WORLD_SITES = 3, WORLD_PATIENCE_MS = 20000 };
+enum { WORLD_SITES = 3, WORLD_PATIENCE_MS = 20000, WORLD_CHECK_INTERVAL_MS = 4000 };
 
 struct world_shape {
     uint32_t sizes[WORLD_SITES];
@@ -30,6 +31,9 @@ struct world_shape {
      * members. Only the first site has hosts. */
     uint32_t restoring_initial_count;
     uint32_t lookup_ms; /* the latency of DNS during WORLD_SLOW */
+    /* The zone and the machine of each of a site's hosts, as a letter; NULL: no such flag. */
+    const char *zones;
+    const char *machines;
 };
 
 /* The flags that an operator edits. They stay until the next edit. */
@@ -46,6 +50,7 @@ enum world_fault {
     WORLD_SLOW,
     WORLD_HUNG,
     WORLD_LATE_PUTS, /* puts time out, and take effect when the fault ends */
+    WORLD_READ_ONLY, /* its credentials allow no puts */
     WORLD_PAUSED,    /* the process is stopped */
     WORLD_FAULT_COUNT
 };
@@ -170,6 +175,17 @@ struct tool_result command_lost(struct world *w);
 /* Ends all faults, and follows the tools' messages until one cluster serves and archives writes.
  * Then demotes all others, and accounts for every acknowledged write. */
 void recovery_finish(struct world *w);
+
+/* ---- disaster.c ---- */
+
+/* Assesses the cluster at `site`, as `doctor` does. If that says that the disaster is survivable,
+ * inflicts it, and fails the run unless recovery succeeds within the stated loss. Returns whether
+ * it has done so. The victims stay down. */
+bool disaster_try(struct world *w, uint32_t site, enum health_disaster disaster, struct prng *rng);
+
+/* Makes some of the standbys at `site` unfit for promotion, in one of DISASTER_FLAWS ways. */
+enum { DISASTER_FLAWS = 6 };
+void disaster_flaw_inject(struct world *w, uint32_t site, uint32_t flaw, bool spares_one);
 
 /* ---- liveness.c ---- */
 

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <time.h>
 
+#include "proto/readiness.h"
 #include "tools/ctl/cli/probe.h"
 #include "tools/ctl/cli/region.h"
 #include "tools/ctl/cli/show.h"
@@ -61,6 +62,19 @@ static struct ctl_probes standbys_probe(const struct ctl *ctl)
     return ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &spec);
 }
 
+static bool is_blocked(const Holdfastpb__StandbyResponse *r)
+{
+    return readiness_is_blocked(readiness_decode(r->readiness).state);
+}
+
+/* A standby whose promotion would hang still contributes its data, as one of the group. */
+static bool is_better(const Holdfastpb__StandbyResponse *a, const Holdfastpb__StandbyResponse *b)
+{
+    if (is_blocked(a) != is_blocked(b))
+        return is_blocked(b);
+    return a->header->revision > b->header->revision;
+}
+
 /* If none is a standby, the first request to the first endpoint reports why. */
 void standby_choose(const struct ctl *ctl, struct ctl *ret_chosen)
 {
@@ -68,13 +82,13 @@ void standby_choose(const struct ctl *ctl, struct ctl *ret_chosen)
     if (ctl->args.endpoint_count <= 1)
         return;
     struct ctl_probes probes = standbys_probe(ctl);
-    int64_t revision = -1;
+    const Holdfastpb__StandbyResponse *best = NULL;
     ret_chosen->args.endpoint_count = 1;
     for (size_t i = 0; i < probes.count && probes.items; i++) {
         const Holdfastpb__StandbyResponse *r =
             (const Holdfastpb__StandbyResponse *)probes.items[i].response;
-        if (r && r->is_standby && r->header->revision > revision) {
-            revision = r->header->revision;
+        if (r && r->is_standby && (!best || is_better(r, best))) {
+            best = r;
             ret_chosen->args.endpoints[0] = ctl->args.endpoints[i];
         }
     }
@@ -96,6 +110,17 @@ void standby_received_print(struct standby_received received)
         strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &utc));
         printf(", written at %s", text);
     }
+    puts("");
+}
+
+static void print_readiness(const Holdfastpb__StandbyResponse *r)
+{
+    const struct readiness_report report = readiness_decode(r->readiness);
+    printf("this standby %s", readiness_text(report.state));
+    if (report.state == READINESS_READY)
+        printf(" (checked %" PRIu64 " s ago)", report.passed_age_ms / 1000);
+    else if (r->readiness_error[0] != '\0' && strcmp(r->readiness_error, r->archive_error) != 0)
+        printf(" (%s)", r->readiness_error);
     puts("");
 }
 
@@ -122,6 +147,7 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
                " s: check that it is running, is not fenced, and can still write to this "
                "--backup-repository\n",
                r->archive_silent_ms / 1000);
+    print_readiness(r);
     if (r->lacks_auth)
         puts(standby_no_auth_message);
     if (r->refusal[0] != '\0')

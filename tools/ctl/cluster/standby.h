@@ -28,8 +28,8 @@ Holdfastpb__StandbyResponse *standby_require(const struct ctl *ctl,
                                              const Holdfastpb__StandbyRequest *request,
                                              struct arena *arena, struct ctl_error *ret_error);
 
-/* Copies `ctl` with only one of --endpoints, the standby that is furthest ahead. The steps of a
- * promotion must all reach the same one. */
+/* Copies `ctl` with only one of --endpoints, the standby that is furthest ahead, among those that
+ * can be promoted if there are any. The steps of a promotion must all reach the same one. */
 void standby_choose(const struct ctl *ctl, struct ctl *ret_chosen);
 
 /* The newest change that a standby has. */

@@ -260,6 +260,20 @@ static void print_correlation(struct output *o, const struct health *h)
     }
 }
 
+/* A cluster in a single zone is not meant to outlive it. */
+static bool tolerates_any_zone(const struct health *h)
+{
+    size_t zones = 0;
+    bool tolerates = true;
+    for (const struct health_loss *l = h->losses; l < h->losses + h->loss_count; l++) {
+        if (l->kind != HEALTH_LOSS_ZONE)
+            continue;
+        zones++;
+        tolerates &= l->status == HEALTH_OK;
+    }
+    return zones < 2 || tolerates;
+}
+
 static enum ctl_exit print_all(struct output *o, const struct health *h)
 {
     ctl_state_sanitize(h->view->state);
@@ -275,7 +289,7 @@ static enum ctl_exit print_all(struct output *o, const struct health *h)
     output_list(o, "correlations");
     print_correlation(o, h);
     output_end(o, NULL);
-    return h->tolerance == HEALTH_OK ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
+    return h->tolerance == HEALTH_OK && tolerates_any_zone(h) ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 
 static enum ctl_exit survive_run(struct ctl *ctl)
@@ -292,10 +306,11 @@ static enum ctl_exit survive_run(struct ctl *ctl)
 const struct ctl_command ctl_survive_command = {
     .name = "survive",
     .summary = "Shows which failures the cluster can currently tolerate",
-    .details = "Checks whether quorum survives the loss of each member, host, zone and pair.\n"
-               "Also shows the latency of every disk and link, and names degraded members.\n"
-               "Exits with status 1 unless any single member or host may be lost. The host of a\n"
-               "cluster that runs on the loopback interface does not count.",
+    .details =
+        "Checks whether quorum survives the loss of each member, host, zone and pair.\n"
+        "Also shows the latency of every disk and link, and names degraded members.\n"
+        "Exits with status 1 unless any single member or host, or any one of several zones,\n"
+        "may be lost. The host of a cluster on the loopback interface does not count.",
     .examples = "holdfastctl survive\n"
                 "holdfastctl survive -w json",
     .has_json = true,

@@ -113,6 +113,8 @@ const struct ctl_command ctl_doctor_command = {
     .details =
         "Checks quorum, failure domains, alarms, versions, clocks, disks, the quota, load,\n"
         "certificates, backups and standbys. It changes nothing, and works without a leader.\n"
+        "Also says whether you would recover from losing a member, a zone, the region or all "
+        "disks.\n"
         "Exits with status 1 if a check failed, or else 2 if a check could not be made.\n"
         "The support bundle has the findings and statistics, but no keys, values or secrets.",
     .examples = "holdfastctl doctor\n"

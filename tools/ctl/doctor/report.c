@@ -6,6 +6,20 @@
 #include "tools/ctl/cli/show.h"
 #include "tools/ctl/cli/text.h"
 
+static void print_recoveries(FILE *out, const struct health *report)
+{
+#define ROW "%-12s %-9s %-13s %-13s %-12s "
+    fprintf(out, "\n" ROW "DETAILS\n", "IF YOU LOSE", "RECOVERS", "DATA LOSS", "TIME",
+            "LAST SHOWN");
+    for (enum health_disaster i = 0; i < HEALTH_DISASTERS; i++) {
+        const struct health_recovery_cells c = health_recovery_cells(report, i);
+        fprintf(out, ROW, c.title, c.answer, c.loss, c.time, c.shown);
+        text_print_safe(out, slice_of_text(report->recoveries[i].text));
+        fputc('\n', out);
+    }
+#undef ROW
+}
+
 void doctor_print_text(FILE *out, const struct health *report)
 {
     size_t counts[HEALTH_STATUSES] = { 0 };
@@ -21,6 +35,7 @@ void doctor_print_text(FILE *out, const struct health *report)
         if (f->status != HEALTH_OK && is_last)
             fprintf(out, "%-25s Fix: %s\n", "", f->fix);
     }
+    print_recoveries(out, report);
     fprintf(out, "\n%zu failed, %zu unknown, %zu warning%s, %zu ok\n", counts[HEALTH_FAILED],
             counts[HEALTH_UNKNOWN], counts[HEALTH_WARNING], counts[HEALTH_WARNING] == 1 ? "" : "s",
             counts[HEALTH_OK]);
@@ -31,6 +46,31 @@ static void print_text_field(FILE *out, const char *separator, const char *name,
 {
     fprintf(out, "%s\"%s\":", separator, name);
     text_print_json(out, slice_of_text(text));
+}
+
+static void print_ms_field(FILE *out, const char *name, uint64_t ms)
+{
+    if (ms == HEALTH_UNKNOWN_MS)
+        fprintf(out, ",\"%s\":null", name);
+    else
+        fprintf(out, ",\"%s\":%" PRIu64, name, ms);
+}
+
+static void print_recovery_fields(FILE *out, const struct health *report)
+{
+    fputs(",\"recovery\":[", out);
+    for (enum health_disaster i = 0; i < HEALTH_DISASTERS; i++) {
+        const struct health_recovery *r = &report->recoveries[i];
+        const struct health_recovery_cells cells = health_recovery_cells(report, i);
+        print_text_field(out, i == 0 ? "{" : ",{", "disaster", cells.name);
+        print_text_field(out, ",", "recovers", cells.answer);
+        print_ms_field(out, "loss_ms", r->loss_ms);
+        print_ms_field(out, "time_ms", r->time_ms);
+        print_ms_field(out, "shown_ms_ago", r->shown_ms);
+        print_text_field(out, ",", "message", r->text);
+        fputc('}', out);
+    }
+    fputc(']', out);
 }
 
 static void print_report_fields(FILE *out, const struct health *report)
@@ -45,6 +85,7 @@ static void print_report_fields(FILE *out, const struct health *report)
         fputc('}', out);
     }
     fputc(']', out);
+    print_recovery_fields(out, report);
 }
 
 void doctor_print_json(FILE *out, const struct health *report)
