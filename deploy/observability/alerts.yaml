@@ -359,6 +359,14 @@ groups:
           summary: "standby {{ $labels.instance }} has not caught up for {{ $value }} seconds"
           runbook: docs/runbook.md#holdfaststandbybehind
 
+      - alert: HoldfastStandbyNotReady
+        expr: holdfast_standby_ready{job!=""} == 0 and holdfast_standby{job!=""} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "standby {{ $labels.instance }} cannot be promoted"
+          runbook: docs/runbook.md#holdfaststandbynotready
+
       - alert: HoldfastStandbyArchiveSilent
         expr: holdfast_standby_archive_silent_seconds{job!=""} > 0
         for: 2m

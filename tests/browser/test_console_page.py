@@ -371,6 +371,7 @@ def test_standbys_are_shown(tmp_path, page):
             put(node, b"key", b"value")
             page.open(console(node))
             page.shows(".others", f"Standby 127.0.0.1:{group.nodes[0].peer_port} streams from n1 and is caught up")
+            page.shows(".recovery [data-key='the region'] .dot", "yes")
             page.open(console(group.nodes[0]))
             page.shows("h1", "Standby: read-only")
             assert texts(page, ".findings .bad") == []

@@ -112,6 +112,28 @@ def test_a_standby_from_healthy_to_retired(tmp_path):
             shows(cluster.endpoints, ["doctor", expected], f"standby {standby.endpoint} did not respond")
 
 
+def test_a_standby_that_cannot_write_to_the_repository_is_not_ready(tmp_path):
+    url = f"file://{tmp_path}"
+    with Cluster(1, [*FAST, f"--backup-repository={url}"]) as cluster:
+        wait_archived(cluster.start())
+        with standbys_of(cluster.nodes[0].peer_url, url) as group:
+            standby, = group.nodes
+            standby.flags.append("--standby-check-interval=1s")
+            blocker = tmp_path / "probe"
+            blocker.touch()  # permissions would not stop root
+            wait_replicating(group.start())
+            shows(cluster.endpoints, ["doctor"], "warning +standbys .* cannot be promoted: it cannot write",
+                  "the region +no ", "a member +no ", "all disks +untested +up to")
+            shows(standby.endpoint, ["standby", "status"], "cannot write to its repository .*probe")
+            assert b"\nholdfast_standby_ready 0" in fetch(standby.client_port, "/metrics")[2]
+
+            blocker.unlink()
+            found = shows(cluster.endpoints, ["doctor", "-w", "json"], '"disaster":"region","recovers":"yes"')
+            assert all(json.loads(found.stdout)["recovery"][2][key] > 0 for key in ("loss_ms", "time_ms"))
+            assert b"\nholdfast_standby_ready 1" in fetch(standby.client_port, "/metrics")[2]
+            assert [path.name for path in blocker.iterdir()] == ["write"]
+
+
 def test_only_root_sees_zones_and_may_forget_a_standby():
     with Cluster(3, [*FAST, "--bcrypt-cost=4", "--zone=hidden-zone"]) as cluster:
         node = cluster.start().nodes[0]

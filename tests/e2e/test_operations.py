@@ -33,7 +33,7 @@ def test_survive_reports_which_failures_are_tolerated(trio):
                "not all voters are healthy")
 
     def rows_now():
-        lines = [line.rsplit("  ", 1) for line in ctl(trio, "survive").splitlines() if "  " in line]
+        lines = [line.rsplit("  ", 1) for line in ctl(trio, "survive", check=False).splitlines() if "  " in line]
         return {what.strip(): then.strip() for what, then in lines}
     wait_until(lambda: "UNAVAILABLE" in rows_now().get("zone a", "") and "zone b" in rows_now(),
                "the zones are not reported")
@@ -41,6 +41,7 @@ def test_survive_reports_which_failures_are_tolerated(trio):
     stops = "UNAVAILABLE: 1 of 3 voters would remain; quorum is 2"
     assert rows["n1"] == rows["n2"] == rows["n3"] == rows["zone b"] == "available"
     assert rows["zone a"] == rows["n1 and n2"] == stops
+    assert holdfastctl(trio.endpoints, "survive", check=False).returncode == 1, "zone a has a majority"
     trio.nodes[2].kill()
     wait_until(lambda: "n3 is down" in ctl(trio, "survive", check=False), "n3 is not reported as down")
     short = holdfastctl(trio.endpoints, "survive", check=False)

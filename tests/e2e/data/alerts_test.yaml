@@ -119,6 +119,22 @@ tests:
               summary: standby s1 has not caught up for 300 seconds
               runbook: docs/runbook.md#holdfaststandbybehind
 
+  - name: a standby cannot be promoted, and a member need not be
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_standby_ready{job="kv",instance="s1"}', values: '0x10'}
+      - {series: 'holdfast_standby{job="kv",instance="s1"}', values: '1x10'}
+      - {series: 'holdfast_standby_ready{job="kv",instance="n1"}', values: '0x10'}
+      - {series: 'holdfast_standby{job="kv",instance="n1"}', values: '0x10'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HoldfastStandbyNotReady
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv, instance: s1}
+            exp_annotations:
+              summary: standby s1 cannot be promoted
+              runbook: docs/runbook.md#holdfaststandbynotready
+
   - name: the repository of one standby stays silent, and that of another recovers
     interval: 1m
     input_series:

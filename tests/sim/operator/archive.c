@@ -275,7 +275,7 @@ void archive_roll_back(struct world *w, uint64_t puts)
     sim_trace_line(w->sim, "the repository loses its last %" PRIu64 " puts", puts);
     fake_repository_lose(v, count > puts ? count - puts : 1); /* the first is the marker */
     bool loses_records = archive_current(w).number != number;
-    oracle_on_rollback(&w->oracle, loses_records);
+    oracle_on_rollback(&w->oracle, loses_records, archive_current(w).number);
     if (loses_records && archive_current(w).number == 0)
         w->oracle.emptied_us = w->sim->now_us;
     tally_add(&w->tally, "rollback: %s", loses_records ? "of a timeline record" : "of other files");

@@ -123,13 +123,17 @@ void oracle_on_wipe(struct oracle *o, uint32_t host)
             o->clusters[i].wiped_us = o->sim->now_us;
 }
 
-void oracle_on_rollback(struct oracle *o, bool loses_records)
+void oracle_on_rollback(struct oracle *o, bool loses_records, uint32_t current)
 {
     o->rolled_back_us = o->sim->now_us;
     o->has_lost_records |= loses_records;
     o->archived = 0;
-    for (uint32_t i = 0; i < o->cluster_count && loses_records; i++)
-        o->clusters[i].returns = RETURNS_AFTER_ROLLBACK;
+    for (struct oracle_cluster *c = o->clusters;
+         c < o->clusters + o->cluster_count && loses_records; c++) {
+        c->returns = RETURNS_AFTER_ROLLBACK;
+        if (c->timeline.number > current && c->erased_us == 0)
+            c->erased_us = o->sim->now_us;
+    }
 }
 
 /* ---- who may acknowledge writes ---- */
@@ -154,7 +158,9 @@ static uint64_t history_began_us(const struct oracle *o, const struct oracle_clu
 static bool are_unrelated(const struct oracle *o, const struct oracle_cluster *a,
                           const struct oracle_cluster *b)
 {
-    return (history_began_us(o, a) < o->emptied_us) != (history_began_us(o, b) < o->emptied_us);
+    uint64_t a_us = history_began_us(o, a), b_us = history_began_us(o, b);
+    return (a_us < o->emptied_us) != (b_us < o->emptied_us) ||
+           (a->erased_us != 0 && a->erased_us < b_us) || (b->erased_us != 0 && b->erased_us < a_us);
 }
 
 /* Returns NULL if `next` may replace the primary, or else what is wrong with it. */

@@ -25,7 +25,7 @@
  * - A rollback of the repository may lose earlier writes of other clusters than the final one. If
  *   it removes a timeline record, new primaries need no reason, former ones may return twice,
  *   revisions may be reused, leases no longer apply, and writes may disappear with their disks.
- *   If it removes them all, a cluster that is then bootstrapped is unrelated to the earlier ones,
+ *   A cluster that is then bootstrapped is unrelated to those whose records were removed,
  *   and neither fences the other (I13) or lists its writes.
  * - A `standby lost` that fails may omit unarchived writes of a cluster whose member has since been
  *   wiped or forced, and anything after a prune has removed a base backup.
@@ -79,6 +79,7 @@ struct oracle_cluster {
     uint64_t live_us;    /* since when such writes have not paused */
     uint64_t wiped_us;   /* when one of its hosts last lost its disk */
     uint64_t forced_us;  /* when one of them was last forced */
+    uint64_t erased_us;  /* when a rollback first removed its timeline record; 0: never */
     uint32_t returns;    /* how often it may still become the primary again */
     struct oracle_timeline timeline;
 };
@@ -146,7 +147,8 @@ void oracle_permit(struct oracle *o, enum oracle_permit_kind kind, uint32_t host
 /* Whether such a permit may still take effect. */
 void oracle_on_force(struct oracle *o, uint32_t host);
 void oracle_on_wipe(struct oracle *o, uint32_t host);
-void oracle_on_rollback(struct oracle *o, bool loses_records);
+/* `current` is the number of the newest timeline record that remains. */
+void oracle_on_rollback(struct oracle *o, bool loses_records, uint32_t current);
 
 /* ---- checks ---- */
 

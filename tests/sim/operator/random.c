@@ -332,7 +332,6 @@ static void disaster(struct action *a)
 {
     enum { TIDY_MS = 5000 };
     struct world *w = a->world;
-    enum health_disaster kind = one_in(a, 3) ? HEALTH_DISASTER_REGION : below(a, HEALTH_DISASTERS);
     if (one_in(a, 2)) {
         world_heal(w);
         WORLD_EACH (h, w)
@@ -341,6 +340,9 @@ static void disaster(struct action *a)
         world_advance(w, TIDY_MS);
     }
     uint32_t site = likely_host(a, is_primary)->site;
+    enum health_disaster kind = below(a, HEALTH_DISASTERS);
+    if (kind <= HEALTH_DISASTER_ZONE && w->shape.sizes[site] == 1 && !one_in(a, 8))
+        kind = HEALTH_DISASTER_REGION;
     for (uint32_t other = 0; other < WORLD_SITES && kind == HEALTH_DISASTER_REGION; other++) {
         uint32_t flaw = below(a, 2 * DISASTER_FLAWS);
         if (other != site && flaw < DISASTER_FLAWS)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "server/health/health.h"
+#include "state/members/epoch.h"
 
 enum { MEMBERS = 3, STATISTICS_MAX = 20, SAMPLES = 40, DAY_MS = 24 * 3600 * 1000 };
 
@@ -582,6 +583,110 @@ Test(health, the_latest_contact_with_a_standby_counts)
     responses[2].listed.n_peer_urls = 1;
     assess();
     cr_assert_eq(report.standby_count, 1, "s1 has become a member");
+}
+
+/* ---- disasters ---- */
+
+static const struct health_recovery *expect_recovery(enum health_disaster disaster,
+                                                     enum health_status status, const char *part)
+{
+    const struct health_recovery *r = &report.recoveries[disaster];
+    assess();
+    cr_assert(r->status == status && strstr(r->text, part), "%s: %s",
+              health_status_names[r->status], r->text);
+    cr_assert(status <= HEALTH_WARNING || r->loss_ms == HEALTH_UNKNOWN_MS);
+    return r;
+}
+
+/* Returns the report of a standby that polls the first member. */
+static Holdfastpb__Readiness *add_polling_standby(const char *peer_url)
+{
+    static Holdfastpb__StandbyStats seen[2], *list[2];
+    static Holdfastpb__Readiness readiness[2];
+    size_t i = responses[0].stats.n_standbys++;
+    readiness[i] = readiness_encode(&(struct readiness_report){
+        .state = READINESS_READY, .passed_age_ms = 30000, .behind_ms = 200, .failover_ms = 9000 });
+    seen[i] = (Holdfastpb__StandbyStats){ .peer_url = text(peer_url), .readiness = &readiness[i] };
+    list[i] = &seen[i];
+    responses[0].stats.standbys = list;
+    return &readiness[i];
+}
+
+Test(health, losing_a_member_or_zone_needs_a_quorum_of_the_rest)
+{
+    cr_assert_eq(expect_recovery(HEALTH_DISASTER_MEMBER, HEALTH_OK, "continue")->loss_ms, 0);
+    expect_recovery(HEALTH_DISASTER_ZONE, HEALTH_OK, "continue");
+    responses[2].zone[0] = '\0';
+    expect_recovery(HEALTH_DISASTER_ZONE, HEALTH_UNKNOWN, "n3 has no --zone");
+    responses[1].listed.zone = responses[0].zone;
+    expect_recovery(HEALTH_DISASTER_ZONE, HEALTH_FAILED, "losing zone z1 loses quorum");
+    responses[1].view.host = responses[0].view.host;
+    expect_recovery(HEALTH_DISASTER_MEMBER, HEALTH_FAILED, "losing host n1 loses quorum");
+}
+
+Test(health, losing_the_region_needs_a_standby_that_is_known_to_be_ready)
+{
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_UNKNOWN, "no standby is known");
+    Holdfastpb__Readiness *standby = add_polling_standby("https://s1:2380");
+    responses[0].backup.behind_ms = 5000;
+    cr_assert_eq(expect_recovery(HEALTH_DISASTER_REGION, HEALTH_OK, "s1:2380")->loss_ms, 6200);
+    struct health_recovery_cells cells = health_recovery_cells(&report, HEALTH_DISASTER_REGION);
+    cr_assert_str_eq(cells.loss, "up to 7 s");
+    cr_assert_str_eq(cells.time, "about 9 s");
+    cr_assert_str_eq(cells.shown, "30 s ago");
+    standby->is_streaming = true;
+    cr_assert_eq(expect_recovery(HEALTH_DISASTER_REGION, HEALTH_OK, "s1:2380")->loss_ms, 1200);
+    standby->is_archive_silent = true;
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_UNKNOWN, "does not write to the repository");
+    standby->term = epoch_first_term(1);
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_FAILED, "follows another timeline");
+    standby->state = READINESS_STALE;
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_UNKNOWN, "recent promotion check");
+    standby->state = READINESS_STATES;
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_UNKNOWN, "has not reported");
+}
+
+Test(health, an_unfit_standby_fails_once_that_lasts_and_no_other_is_ready)
+{
+    Holdfastpb__Readiness *standby = add_polling_standby("https://s1:2380");
+    standby->state = READINESS_UNCHECKED;
+    expect("standbys", HEALTH_OK, "1 standby");
+    standby->state = READINESS_UNWRITABLE;
+    standby->unready_ms = 60000;
+    expect("standbys", HEALTH_WARNING, "s1:2380 cannot be promoted: it cannot write");
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_FAILED, "it cannot write");
+    standby->unready_ms++;
+    expect("standbys", HEALTH_FAILED, "s1:2380 cannot be promoted");
+    cr_assert_str_eq(report.headline, "Degraded: a standby needs attention");
+    add_polling_standby("https://s2:2380");
+    expect("standbys", HEALTH_WARNING, "s1:2380 cannot be promoted");
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_OK, "promote standby s2:2380");
+}
+
+Test(health, losing_all_disks_needs_a_tested_backup)
+{
+    Holdfastpb__BackupStats *backup = &responses[0].backup;
+    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_WARNING, "backup drill");
+    cr_assert_eq(report.recoveries[HEALTH_DISASTER_DISKS].shown_ms, HEALTH_UNKNOWN_MS);
+    backup->restore_ms = 7000;
+    cr_assert_eq(expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_OK, "restore")->time_ms, 7000);
+    backup->verification_age_ms = 7 * DAY_MS + 1;
+    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_WARNING, "backup drill");
+    backup->error = text("access denied");
+    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_UNKNOWN, "is failing");
+    backup->restorable_ms = 0;
+    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_FAILED, "no restore point");
+    backup->failed_verification_age_ms = 1;
+    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_FAILED, "has failed");
+}
+
+Test(health, a_cluster_without_a_backup_fails_no_check)
+{
+    for (size_t i = 0; i < MEMBERS; i++)
+        responses[i].stats.backup = NULL;
+    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_FAILED, "no archive");
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_FAILED, "neither a standby nor an archive");
+    cr_assert_eq(report.status, HEALTH_WARNING);
 }
 
 Test(health, overload_is_recent)
