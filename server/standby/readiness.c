@@ -75,7 +75,7 @@ static enum readiness_state record_check(struct readiness *r, const struct timel
         return READINESS_UNREADABLE;
     if (write_probe_put(job))
         return READINESS_READY;
-    error_wrap(&job->error, "cannot write to the repository");
+    error_wrap(&job->error, "a test write has failed");
     return READINESS_UNWRITABLE;
 }
 

@@ -124,13 +124,13 @@ def test_a_standby_that_cannot_write_to_the_repository_is_not_ready(tmp_path):
             wait_replicating(group.start())
             shows(cluster.endpoints, ["doctor"], "warning +standbys .* cannot be promoted: it cannot write",
                   "the region +no ", "a member +no ", "all disks +untested +up to")
-            shows(standby.endpoint, ["standby", "status"], "cannot write to its repository .*probe")
-            assert b"\nholdfast_standby_ready 0" in fetch(standby.client_port, "/metrics")[2]
+            shows(standby.endpoint, ["standby", "status"], "cannot write to its repository .*/probe/")
+            assert "\nholdfast_standby_ready 0" in fetch(standby.client_port, "/metrics")[2]
 
             blocker.unlink()
             found = shows(cluster.endpoints, ["doctor", "-w", "json"], '"disaster":"region","recovers":"yes"')
             assert all(json.loads(found.stdout)["recovery"][2][key] > 0 for key in ("loss_ms", "time_ms"))
-            assert b"\nholdfast_standby_ready 1" in fetch(standby.client_port, "/metrics")[2]
+            assert "\nholdfast_standby_ready 1" in fetch(standby.client_port, "/metrics")[2]
             assert [path.name for path in blocker.iterdir()] == ["write"]
 
 

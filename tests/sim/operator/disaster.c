@@ -178,7 +178,9 @@ static struct world_host *host_of(struct world *w, const struct health_standby *
     return found;
 }
 
-/* Nothing is left but the group of the standby that the answer names. */
+/* Nothing is left but the group of the standby that the answer names. If the region is lost just
+ * after a base backup, which the log has yet to reach, the standby restarts with a copy of that,
+ * and the command says to run it again. */
 static bool region_lose(struct trial *t, const struct health_standby *standby)
 {
     struct world *w = t->world;
@@ -188,8 +190,13 @@ static bool region_lose(struct trial *t, const struct health_standby *standby)
     WORLD_EACH (h, w)
         if (h->site != chosen->site || !world_is_standby(h))
             world_stop(h, false);
-    struct tool_result r =
-        command_promote(chosen, (struct promote_flags){ .forces = true }, FAILOVER_MS);
+    const struct promote_flags flags = { .forces = true };
+    struct tool_result r = command_promote(chosen, flags, FAILOVER_MS);
+    if (r.code != 0 && strstr(r.output, "restarted before the promotion completed")) {
+        outcome(t, "the promotion had to be repeated", true);
+        world_advance(w, SETTLE_MS);
+        r = command_promote(chosen, flags, FAILOVER_MS);
+    }
     return recovery_expect(t, r.code == 0 && service_await(t, chosen->site, RESTORE_MS), r.output);
 }
 
