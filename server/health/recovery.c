@@ -81,7 +81,7 @@ static void zone_judge(const struct health *h, struct health_recovery *r)
 
 static const Holdfastpb__BackupStats *leader_backup(const struct health *h)
 {
-    return h->leader && !h->outage ? h->leader->report->backup : NULL;
+    return h->leader && h->leader->report && !h->outage ? h->leader->report->backup : NULL;
 }
 
 /* Nobody knows how far a standby is behind a cluster that does not report. A promotion applies the

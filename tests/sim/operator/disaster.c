@@ -83,18 +83,25 @@ static const struct health_recovery *assess(struct trial *t)
     return &health.recoveries[t->disaster];
 }
 
-/* Returns the first answer that is negative or rests on a check since the faults began. */
+/* Returns the first answer that is negative, or rests on a check since the faults began. A recovery
+ * that was under way may store its timeline record meanwhile, and counts as a new fault. */
 static const struct health_recovery *answer_await(struct trial *t)
 {
     struct world *w = t->world;
-    uint64_t began_us = w->sim->now_us;
-    world_advance(w, SETTLE_MS);
-    const struct health_recovery *r = assess(t);
-    while (r->standby && !w->sim->has_failed && w->sim->now_us < began_us + EVIDENCE_MS * 1000 &&
-           began_us + r->shown_ms * 1000 >= t->assessed_us) {
-        world_advance(w, RETRY_MS);
+    const struct health_recovery *r;
+    uint32_t timeline;
+    do {
+        uint64_t began_us = w->sim->now_us;
+        timeline = archive_current(w).number;
+        world_advance(w, SETTLE_MS);
         r = assess(t);
-    }
+        while (r->standby && !w->sim->has_failed &&
+               w->sim->now_us < began_us + EVIDENCE_MS * 1000 &&
+               began_us + r->shown_ms * 1000 >= t->assessed_us) {
+            world_advance(w, RETRY_MS);
+            r = assess(t);
+        }
+    } while (archive_current(w).number != timeline && !w->sim->has_failed);
     sim_trace_line(w->sim, "assessment of site %u: losing %s: %s (%s), loss %s", t->site,
                    name_of(t), health_recovery_cells(&health, t->disaster).answer, r->text,
                    health_recovery_cells(&health, t->disaster).loss);
@@ -169,12 +176,18 @@ static bool members_lose(struct trial *t, struct prng *rng)
     return recovery_expect(t, serves, "");
 }
 
+/* Returns NULL unless exactly one standby has the address; a twin shares that of another host. */
 static struct world_host *host_of(struct world *w, const struct health_standby *standby)
 {
     struct world_host *found = NULL;
-    WORLD_EACH (h, w)
-        if (world_is_standby(h) && strstr(world_identity(h)->host->peer_urls[0], standby->address))
-            found = found ? found : h;
+    WORLD_EACH (h, w) {
+        if (!world_is_standby(h) ||
+            !strstr(world_identity(h)->host->peer_urls[0], standby->address))
+            continue;
+        if (found)
+            return NULL;
+        found = h;
+    }
     return found;
 }
 
@@ -186,7 +199,7 @@ static bool region_lose(struct trial *t, const struct health_standby *standby)
     struct world *w = t->world;
     struct world_host *chosen = host_of(w, standby);
     if (!chosen)
-        return outcome(t, "the standby has changed its role", false);
+        return outcome(t, "the standby is ambiguous", false);
     WORLD_EACH (h, w)
         if (h->site != chosen->site || !world_is_standby(h))
             world_stop(h, false);

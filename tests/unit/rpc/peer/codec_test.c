@@ -614,9 +614,10 @@ Test(peer_codec, decoders_survive_corrupt_input)
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 5, 30);
     struct raft_msg msg = append_of(&entries, (struct raft_pos){ 2, 10 });
     decode_corrupted(peer_encode_raft(&msg, FRAME_MAX), &prng);
-    decode_corrupted(peer_encode_log_query(&(struct peer_log_query){
-                         7, { 2, 10 }, "http://a:1", true, true, { 9, 2 } }),
-                     &prng);
+    decode_corrupted(
+        peer_encode_log_query(&(struct peer_log_query){
+            7, { 2, 10 }, "http://a:1", true, true, { 9, 2 }, { .state = READINESS_READY } }),
+        &prng);
     struct peer_hello hello = hello_sample();
     decode_corrupted(peer_encode_hello(&hello, "go away", PEER_REJECTION_TEMPORARY), &prng);
     struct peer_forward forward = { 1, 3, 2, 4, slice_of_text("root"), slice_of_text("put a b") };
