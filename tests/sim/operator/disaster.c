@@ -340,7 +340,30 @@ static void test_stated_loss(struct scenario_run *s)
     world_close(w);
 }
 
+static void advance(void *owner, uint64_t for_ms)
+{
+    world_advance(owner, for_ms);
+}
+
+/* All three standbys have the same revision, and the first one cannot write. */
+static void test_choice_of_standby(struct scenario_run *s)
+{
+    struct world *w = world_of(s, NULL, NULL);
+    world_fault_set(world_site(w, 1), WORLD_READ_ONLY);
+    w->is_writing = false;
+    world_advance(w, 2 * SETTLE_MS);
+    WORLD_EACH_AT (h, w, 0)
+        world_stop(h, false);
+    struct tool_result r = tool_run(&(struct tool_options){ s, advance, w, WORLD_PATIENCE_MS },
+                                    "standby promote --force --command-timeout=1500ms "
+                                    "--endpoints=10.0.0.4:2379,10.0.0.5:2379,10.0.0.6:2379");
+    scenario_expect(s, r.code == 0, "exit code %d: %s", r.code, r.output);
+    world_close(w);
+}
+
 const struct scenario scenarios_of_disasters[] = {
+    { "promotion-avoids-an-unfit-standby", "`standby promote` chooses a standby that is ready",
+      test_choice_of_standby, .nodes = 7, .backup = ARCHIVE_ONLY },
     { "disasters-survived", "a healthy cluster is said to survive each disaster, and does",
       test_every_disaster, .nodes = 7, .backup = ARCHIVE_ONLY },
     { "disasters-foreseen", "a shared host or an unfit standby is never said to be survivable",
