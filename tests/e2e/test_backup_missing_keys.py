@@ -108,6 +108,22 @@ def test_a_standby_from_before_the_keys_were_turned_on_takes_a_new_copy(backup):
             standby.kill()
 
 
+def test_a_standby_without_the_keys_is_not_ready_for_promotion(backup):
+    backup.init()
+    with Cluster(1, flags=["--backup-repository", backup.url]) as cluster:
+        member, standby = cluster.start().nodes[0], standby_of(cluster, backup.url, "standby")
+        try:
+            standby.flags += ["--standby-check-interval=1s"]
+            standby.start().wait_ready()
+            wait_until(lambda: "is ready for promotion" in state(standby), "the standby is not ready")
+            member.stop()
+            member.flags += ["--backup-keys", str(backup.members)]
+            member.start()
+            wait_until(lambda: "cannot be promoted: its --backup-keys" in state(standby), "it is still ready")
+        finally:
+            standby.kill()
+
+
 def test_an_old_member_says_why_it_is_not_a_standby(site):
     member, standby = site.cluster.nodes[0], site.standby
     refused = holdfastctl(member.endpoint, "standby", "promote", check=False)
