@@ -14,6 +14,7 @@
 #ifndef RPC_PEER_LOG_H
 #define RPC_PEER_LOG_H
 
+#include "proto/readiness.h"
 #include "rpc/peer/peer.h"
 
 enum { PEER_LOG_CHANNELS = 17 }; /* one for entries, plus one per probed member */
@@ -27,6 +28,7 @@ struct peer_log_query {
     struct peer_history history;
     bool is_promoting; /* in a probe, for monitoring, like the next */
     uint32_t timeline_in_doubt;
+    struct readiness_report readiness; /* the reader's; sent only with is_probe */
 };
 
 struct peer_log_response {

@@ -89,6 +89,7 @@ struct values {
     uint64_t is_standby;
     uint64_t standby_behind_us;
     uint64_t standby_silent_us;
+    uint64_t standby_ready;
     uint64_t standby_follows_member;
     uint64_t is_promotion_pending, is_switchover_pending, is_unfence_pending;
     uint64_t timeline_in_doubt;
@@ -165,6 +166,7 @@ static void read_standby(struct values *v, const struct standby *standby)
     v->is_standby = true;
     v->standby_behind_us = status.behind_ms * 1000;
     v->standby_silent_us = status.silent_ms * 1000;
+    v->standby_ready = status.readiness.state == READINESS_READY;
     v->standby_follows_member = status.member[0] != '\0';
 }
 
@@ -599,6 +601,8 @@ static const struct metric metrics[] = {
       "Time since this standby last caught up with its source, or started; 0 on members." },
     { "holdfast_standby_archive_silent_seconds", AGE, AT(standby_silent_us),
       "Time since this standby saw a write to its repository; 0 while heartbeats arrive." },
+    { "holdfast_standby_ready", GAUGE, AT(standby_ready),
+      "Whether this standby passes the checks of a promotion (1 or 0); 0 on members." },
     { "holdfast_standby_follows_member", GAUGE, AT(standby_follows_member),
       "Whether this standby streams the log from a member, ahead of the archive (1 or 0)." },
     { "holdfast_standby_sent_bytes_total", COUNTER, AT(log_sender.sent_bytes),

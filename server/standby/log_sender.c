@@ -268,9 +268,11 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
     }
     const char *conflict = node_conflict_refusal(r->options.node, query->history);
     if (query->is_probe && !conflict) {
-        struct log_sender_standby *standby = standby_seen(r, query->peer_url);
-        standby->is_promoting = query->is_promoting;
-        standby->timeline_in_doubt = query->timeline_in_doubt;
+        struct log_sender_standby *item = standby_seen(r, query->peer_url);
+        item->probed_ms = item->seen_ms;
+        item->readiness = query->readiness;
+        item->is_promoting = query->is_promoting;
+        item->timeline_in_doubt = query->timeline_in_doubt;
     }
     if (conflict || query->is_probe) {
         response_send(r->options.node, reader,

@@ -128,7 +128,8 @@ static void member_query(struct probe_member *m)
                                                 .is_probe = true,
                                                 .is_promoting = m->probe->is_promoting,
                                                 .timeline_in_doubt = m->probe->timeline_in_doubt,
-                                                .history = node_history(node) };
+                                                .history = node_history(node),
+                                                .readiness = m->probe->readiness };
     m->is_querying = true;
     if (node_log_request(node, &m->request) != PEER_OK)
         member_end(m);
