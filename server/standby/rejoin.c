@@ -12,14 +12,16 @@ enum {
     LEADERLESS_TIMEOUTS = 10, /* several elections */
 };
 
-/* The leader may have replaced the member already, so that it expects no particular disk. After a
- * fork, the standby takes such a place by joining late (promotion.h). */
+/* The cluster expects no particular disk if its leader has replaced the member already, or if it
+ * was restored and has formed without this one. The standby takes such a place by joining late
+ * instead (promotion.h) if the log has changed the membership since a fork. A restore sets the
+ * membership outside the log. */
 static bool is_expected(const struct standby *s, const struct node_dial *dial)
 {
-    const struct membership_member *member =
-        membership_by_id(node_membership(s->config->node), dial->to_member_id);
-    return dial->names_other_disk ||
-           (s->cursor.fork_index == 0 && member && !member->has_incarnation);
+    const struct membership *m = node_membership(s->config->node);
+    const struct membership_member *member = membership_by_id(m, dial->to_member_id);
+    bool joins_late = s->cursor.fork_index != 0 && m->config_index > s->cursor.fork_index;
+    return dial->names_other_disk || (member && !member->has_incarnation && !joins_late);
 }
 
 static bool is_from_current_cluster(const struct standby *s, const struct node_dial *dial)

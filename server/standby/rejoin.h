@@ -1,4 +1,5 @@
-/* rejoin.h: a member with --standby-of that has lost its disk returns to its cluster.
+/* rejoin.h: a member with --standby-of that has lost its disk returns to its cluster. So does
+ * one that was restored too late, and has given up that data (server/cluster/conflict.c).
  *
  * Such a member starts as a standby, because an empty directory does not tell it whether its
  * cluster has been superseded or lost. It gives up its copy only if a member that has a leader

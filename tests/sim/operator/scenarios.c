@@ -489,6 +489,48 @@ static void test_demotion_interrupted(struct scenario_run *s)
     end(w, SECOND);
 }
 
+static bool have_voters(struct world *w, uint32_t count)
+{
+    for (const struct world_host *h = w->hosts; h < w->hosts + count; h++) {
+        const struct node_debug_state *node = sim_host_inspect(h->host);
+        const struct membership_member *own =
+            node ? membership_by_id(node->membership, node->member_id) : NULL;
+        if (!own || own->roles != RAFT_VOTER || !own->has_incarnation || world_is_standby(h))
+            return false;
+    }
+    return true;
+}
+
+/* The members keep --standby-of, as those of a cluster with standbys do. A majority forms the
+ * cluster, and the last one comes at any time, with its restored data or with none. */
+static void test_rollback_late(struct scenario_run *s)
+{
+    enum { GAP_MS_MAX = 30000, RETURN_MS = 90000, STEP_MS = 500 };
+    const struct world_flags follows = { .follows = true };
+    const struct world_shape shape = { { 3, 1, 1 }, .streams = prng_below(&s->rng, 2) == 0 };
+    struct world *w = world_open(s, &shape);
+    uint32_t first = (uint32_t)prng_below(&s->rng, 3);
+    struct world_host *late = &w->hosts[(first + 2) % 3];
+    const struct recovery_target target = {
+        .kind = RECOVERY_TARGET_REVISION,
+        .revision = node_machine_state(sim_host_node(w->hosts->host))->revision,
+    };
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, archive_restore(w, 0, target), "the restore failed");
+    if (prng_below(&s->rng, 4) == 0)
+        world_wipe(late);
+    for (uint32_t i = 0; i < 3; i++) {
+        world_start(&w->hosts[(first + i) % 3], follows);
+        world_advance(w, prng_below(&s->rng, GAP_MS_MAX >> prng_below(&s->rng, 4)));
+    }
+    for (uint32_t ms = 0; !scenario_has_failed(s) && !have_voters(w, 3); ms += STEP_MS) {
+        scenario_expect(s, ms < RETURN_MS, "%s does not vote again", late->host->name);
+        world_advance(w, STEP_MS);
+    }
+    recovery_finish(w);
+    world_close(w);
+}
+
 const struct scenario scenarios_of_operators[] = {
     { "restore-beside-primary", "a test restore does not supersede a live cluster",
       test_restore_beside, .nodes = 3, .backup = ARCHIVE_ONLY },
@@ -506,6 +548,8 @@ const struct scenario scenarios_of_operators[] = {
       test_force_unrecorded, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "restore-then-force", "a leftover --force-new-cluster does not undo a point-in-time recovery",
       test_restore_forced, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "rollback-late-member", "a member that misses the start of a restored cluster votes again",
+      test_rollback_late, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "restore-formed-then-force", "nor does one that is added before the first entry",
       test_restore_formed_forced, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "unrecorded-twice", "a timeline forks where the first of its unrecorded epochs began",
