@@ -34,8 +34,8 @@
  * read, and deleting the new directories undoes the restore. Even afterwards, the old timeline can
  * be restored until it is pruned.
  *
- * A crash before the rename leaves only member.next. The next restore or start deletes it, so the
- * node is still blank, and the restore has to be run again. After the rename, the directory is
+ * A crash before the rename leaves member.next, which the next restore deletes. Until the restore
+ * has been run again, the node refuses to start (unfinished.h). After the rename, the directory is
  * complete, and a restart continues with step 6. An automatic restore retries without an operator.
  * After a crash in step 7, the next leader adopts the record, or appends it. */
 #include "backup/restore/recovery.h"

@@ -10,6 +10,7 @@
 
 #include "backup/restore/directory.h"
 #include "backup/restore/initial_copy.h"
+#include "backup/restore/unfinished.h"
 #include "base/log.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/discovery_service.h"
@@ -204,6 +205,10 @@ static enum exit_code directory_prepare(struct startup *s, struct error *error)
                     "%.200s has snap/db, but no identity and no journal; move that file away, and "
                     "restore it with `holdfastctl snapshot restore --skip-hash-check`",
                     member_dir);
+    bool has_source = s->flags->backup_repositories.count > 0 || s->flags->standby_of[0] != '\0' ||
+                      s->flags->fork_of[0] != '\0';
+    if (!unfinished_check(member_dir, has_source, error))
+        return EXIT_CODE_FOREIGN_DATA;
     int err = directory_drop_leftovers(s->io, member_dir);
     if (err == 0)
         err = lifecycle_start(s->io, member_dir, s->record);

@@ -9,6 +9,7 @@
 #include "backup/format/timelines.h"
 #include "backup/restore/recovery.h"
 #include "backup/restore/snapshot_restore.h"
+#include "backup/restore/unfinished.h"
 #include "rpc/loop/loop.h"
 #include "state/lifecycle/notice.h"
 #include "tools/ctl/backup/new_member.h"
@@ -112,7 +113,7 @@ static bool directory_dry_run(struct source *s, const struct directory_options *
 }
 
 static bool directory_restore(struct source *s, const struct plan *plan,
-                              struct ctl_error *ret_error)
+                              const struct unfinished *unfinished, struct ctl_error *ret_error)
 {
     const struct ctl *ctl = s->ctl;
     const char *data_dir = ctl_flag_text(&ctl->args, &new_member_data_dir_flag);
@@ -138,6 +139,7 @@ static bool directory_restore(struct source *s, const struct plan *plan,
     ctl_progress_end(&s->progress);
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    unfinished_end(unfinished, true); /* before the member starts */
     if (result.is_fenced)
         source_fence_warn(s);
     result_print(s, data_dir, &result);
@@ -189,6 +191,20 @@ static bool name_check(const struct source *s, struct ctl_error *ret_error)
                     name, name);
 }
 
+/* Runs before the repository is opened, where an operator is most likely to lose patience. */
+static bool data_dir_mark(const struct ctl *ctl, struct unfinished *unfinished,
+                          struct ctl_error *ret_error)
+{
+    const char *data_dir = ctl_flag_text(&ctl->args, &new_member_data_dir_flag);
+    char member_dir[PATH_MAX];
+    struct error error;
+    if (data_dir[0] == '\0' || ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
+        return true;
+    return new_member_path(data_dir, member_dir, ret_error) &&
+           (unfinished_begin(unfinished, member_dir, &error) ||
+            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message));
+}
+
 /* Runs before the plan is printed, which would bury the error. A dry run may come before the old
  * data is moved aside. */
 static bool data_dir_check(struct source *s, struct ctl_error *ret_error)
@@ -220,7 +236,8 @@ static bool restore_point_check(const struct ctl *ctl,
                     recovery_target->revision);
 }
 
-static bool restore(struct source *s, struct ctl_error *ret_error)
+static bool restore(struct source *s, const struct unfinished *unfinished,
+                    struct ctl_error *ret_error)
 {
     struct plan plan;
     bool is_undelete = undelete_is_requested(s->ctl);
@@ -234,7 +251,7 @@ static bool restore(struct source *s, struct ctl_error *ret_error)
     if (is_undelete)
         return undelete_run(s, &plan, ret_error);
     return prefix_is_requested(s->ctl) ? prefix_restore(s, &plan, ret_error)
-                                       : directory_restore(s, &plan, ret_error);
+                                       : directory_restore(s, &plan, unfinished, ret_error);
 }
 
 /* Reads --services. The other services' backups are identified by the name of a restore point. */
@@ -251,11 +268,15 @@ static enum ctl_exit run_restore(struct ctl *ctl)
     static struct services services; /* large */
     struct ctl_error error;
     struct source s = { 0 };
+    struct unfinished unfinished = { 0 };
     output_bool(ctl->result, "is_dry_run", ctl_flag_bool(&ctl->args, &restore_dry_run_flag));
     bool ok = new_member_configure(ctl, !prefix_is_requested(ctl), &error) &&
               flags_check(ctl, &error) && name_as_restore_point(ctl, &error) &&
-              services_find(ctl, &services, &error) && source_open(&s, ctl, &error) &&
-              name_check(&s, &error) && data_dir_check(&s, &error) && restore(&s, &error);
+              services_find(ctl, &services, &error) && data_dir_mark(ctl, &unfinished, &error) &&
+              source_open(&s, ctl, &error) && name_check(&s, &error) &&
+              data_dir_check(&s, &error) && restore(&s, &unfinished, &error);
+    if (!ok)
+        unfinished_end(&unfinished, false);
     source_close(&s);
     if (ok && !ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
         ok = services_run(&services, ctl->out, "restore",

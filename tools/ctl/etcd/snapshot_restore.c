@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "backup/restore/unfinished.h"
 #include "rpc/loop/loop.h"
 #include "state/lifecycle/notice.h"
 #include "storage/disk/layout.h"
@@ -84,18 +85,21 @@ static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_res
         !new_member_path(data_dir, member_dir, ret_error) ||
         !new_member_stop(ctl, loop, member_dir, ret_error))
         return false;
+    struct unfinished unfinished = { 0 };
+    if (!unfinished_begin(&unfinished, member_dir, &error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
     int exported_fd = -1;
-    if (layout_is_store_file(options.source)) {
-        if (!store_copy_export(ctl, &exported_fd, ret_error))
-            return false;
+    if (layout_is_store_file(options.source))
         options.exported_fd = &exported_fd;
-    }
+    bool ok = options.exported_fd == NULL || store_copy_export(ctl, &exported_fd, ret_error);
     ctl_progress_init(&progress);
-    bool ok = restore_run(&options, ret_result, &error);
+    ok = ok && (restore_run(&options, ret_result, &error) ||
+                ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message));
     ctl_progress_end(&progress);
     if (exported_fd >= 0)
         close(exported_fd);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
+    unfinished_end(&unfinished, ok);
+    return ok;
 }
 
 static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
