@@ -43,6 +43,7 @@ struct health_source {
     struct slice endpoint;
     const Holdfastpb__MemberStatsResponse *response; /* NULL: none */
     bool is_silent;                                  /* it did not even return an error */
+    const char *tls_failure;                         /* from health_tls_failure; NULL: none */
 };
 
 struct backup_keys;
@@ -170,6 +171,10 @@ void health_assess(const struct health_input *input, struct health *ret_health);
 
 /* Returns the named statistic, or 0 if the report is NULL or lacks it. */
 uint64_t health_statistic(const Holdfastpb__MemberStatsResponse *report, const char *name);
+
+/* Translates a client's error into a constant that a finding may quote. Returns NULL unless TLS is
+ * the reason. */
+const char *health_tls_failure(const char *error);
 
 /* Returns the part of a URL after its scheme and user. */
 struct slice health_address(struct slice url);

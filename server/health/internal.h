@@ -32,6 +32,10 @@ void health_check_standbys(const struct check *c);
 void health_note(const struct check *c, enum health_status status, const char *fix,
                  const char *format, ...) PRINTF_FORMAT(4, 5);
 extern const char HEALTH_FIX_QUORUM_FIRST[];
+#define HEALTH_FIX_TLS                                                                           \
+    "Check its certificate, and your --cacert, --cert and --key. `holdfastctl endpoint status` " \
+    "has "                                                                                       \
+    "the full error."
 
 /* Whether the response has a view, and comes from a member rather than a standby or fork. */
 bool health_is_member(const Holdfastpb__MemberStatsResponse *response);

@@ -121,15 +121,30 @@ static bool refuses_clients(const struct health_member *m)
            (health_view_of(m) && health_view_of(m)->refuses_clients);
 }
 
+static bool is_endpoint_of(const struct health_source *s, const struct health_member *m)
+{
+    for (size_t i = 0; i < m->listed->n_client_urls; i++)
+        if (slice_equal(health_address(s->endpoint),
+                        health_address(slice_of_text(m->listed->client_urls[i]))))
+            return true;
+    return false;
+}
+
 static bool has_silent_endpoint(const struct health_input *in, const struct health_member *m)
 {
     for (const struct health_source *s = in->sources; s < in->sources + in->count; s++)
-        for (size_t i = 0; i < m->listed->n_client_urls; i++)
-            if (s->origin == HEALTH_ENDPOINT && s->is_silent &&
-                slice_equal(health_address(s->endpoint),
-                            health_address(slice_of_text(m->listed->client_urls[i]))))
-                return true;
+        if (s->origin == HEALTH_ENDPOINT && (s->is_silent || s->tls_failure) &&
+            is_endpoint_of(s, m))
+            return true;
     return false;
+}
+
+static const char *tls_failure_of(const struct health_input *in, const struct health_member *m)
+{
+    for (const struct health_source *s = in->sources; s < in->sources + in->count; s++)
+        if (s->tls_failure && is_endpoint_of(s, m))
+            return s->tls_failure;
+    return NULL;
 }
 
 static enum health_state state_of(const struct check *c, const struct evidence *e, size_t i)
@@ -221,15 +236,20 @@ static void check_state(const struct check *c, const struct health_member *m)
         "Check the network, the firewall and the certificates (runbook: HoldfastPeerUnreachable).";
     char names[HEALTH_TEXT_BYTES];
     struct buffer list = buffer_text(names, sizeof names);
+    const char *tls_failure = tls_failure_of(c->input, m);
     health_add_names(&list, c->health, m->cut_off_from);
     switch (m->state) {
     case HEALTH_STATE_HEALTHY:
         break;
     case HEALTH_STATE_UNKNOWN:
-        health_note(c, m->status, network, "%s %s", m->name,
-                    m->report  ? "is up, but did not respond at its endpoint"
-                    : m->is_up ? "is up, but did not send its report"
-                               : "cannot be reached from here, and may be running");
+        if (tls_failure)
+            health_note(c, m->status, HEALTH_FIX_TLS, "%s has a TLS error at its endpoint: %s",
+                        m->name, tls_failure);
+        else
+            health_note(c, m->status, network, "%s %s", m->name,
+                        m->report  ? "is up, but did not respond at its endpoint"
+                        : m->is_up ? "is up, but did not send its report"
+                                   : "cannot be reached from here, and may be running");
         break;
     case HEALTH_STATE_BEHIND:
         health_note(

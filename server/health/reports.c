@@ -22,6 +22,39 @@ struct slice health_address(struct slice url)
     return start == 0 ? url : slice_of(url.data + start, url.size - start);
 }
 
+/* The words are OpenSSL's, or the client's own. An alert is the server's verdict on the client. A
+ * handshake that times out or is cut short is no TLS error: the node may be frozen or stopping. */
+const char *health_tls_failure(const char *error)
+{
+    static const struct {
+        const char *words, *failure;
+    } known[] = {
+        { "alert certificate required", "it requires a client certificate" },
+        { "alert certificate expired", "the client certificate has expired" },
+        { "alert certificate revoked", "the client certificate is revoked" },
+        { "alert unknown ca", "it does not trust the CA of the client certificate" },
+        { "alert bad certificate", "it rejects the client certificate" },
+        { "alert certificate", "it rejects the client certificate" },
+        { "alert unsupported certificate", "it rejects the client certificate" },
+        { "certificate has expired", "its certificate has expired" },
+        { "certificate is not yet valid", "its certificate is not valid yet" },
+        { "hostname mismatch", "its certificate is for another name" },
+        { "IP address mismatch", "its certificate is for another address" },
+        { "local issuer certificate", "its certificate is from a CA that --cacert lacks" },
+        { "self-signed certificate", "its certificate is from a CA that --cacert lacks" },
+        { "certificate signature failure", "its certificate is from a CA that --cacert lacks" },
+        { "the server requires TLS", "it requires https://" },
+        { "wrong version number", "it does not use TLS" },
+        { "certificate purpose", "its certificate is not for a server" },
+        { "unsupported protocol", "it has no TLS version in common with this client" },
+        { " alert ", "it has rejected the handshake" },
+    };
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
+        if (strstr(error, known[i].words))
+            return known[i].failure;
+    return NULL;
+}
+
 struct health_following health_following(const Holdfastpb__MemberStatsResponse *report)
 {
     if (report && report->view)

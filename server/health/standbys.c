@@ -148,6 +148,8 @@ void health_check_standbys(const struct check *c)
     for (const struct health_source *s = in->sources; s < in->sources + in->count; s++) {
         if (health_is_standby(s->response))
             check_reported(c, s);
+        else if (s->origin == HEALTH_STANDBY_ENDPOINT && s->tls_failure)
+            standby_add(c, s->endpoint, HEALTH_FIX_TLS, "has a TLS error: %s", s->tls_failure);
         else if (s->origin == HEALTH_STANDBY_ENDPOINT)
             standby_add(c, s->endpoint,
                         "Run `holdfastctl standby status`. If it is retired, remove it from "

@@ -8,7 +8,7 @@ import ssl
 import pytest
 
 from harness.certs import Authority
-from harness.cluster import BUILD, WAIT_S, Cluster, Node, free_ports, holdfastctl, run
+from harness.cluster import BUILD, WAIT_S, Cluster, Node, free_ports, holdfastctl, run, wait_until
 from harness.tls import MixedNode, TlsMember, TlsNode, server_flags
 
 
@@ -344,6 +344,19 @@ def test_members_authenticate_each_other(authority):
                       "--peer-client-key-file", wrong_host_key]
         last.start()
         node.wait_for("the certificate is not valid for this member's host")
+
+
+def test_doctor_names_the_tls_error_of_an_endpoint(authority):
+    with Cluster(flags=server_flags(authority, "--peer-auto-tls"), node_class=TlsMember) as cluster:
+        last = cluster.start().nodes[2]
+        cert, key = authority.sign("wrong-host", hosts="DNS:other.example")
+        last.stop()
+        last.flags = [*last.flags, "--cert-file", cert, "--key-file", key]
+        last.start()
+        endpoints = ",".join(node.client_url for node in cluster.nodes)
+        finding = f"{last.name} has a TLS error at its endpoint: its certificate is for another address"
+        wait_until(lambda: finding in holdfastctl(endpoints, f"--cacert={authority.cert}", "doctor",
+                                                  check=False).stdout.decode())
 
 
 def test_auto_tls_generates_certificates():
