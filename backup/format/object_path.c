@@ -11,6 +11,7 @@
 #define CLUSTER "%016" PRIx64
 #define NUMBER  "%020" PRIu64
 #define RECORDS "timelines"
+#define DAMAGE  "damage"
 
 enum { CLUSTER_DIGITS = 16, NUMBER_DIGITS = 20, RECORD_DIGITS = 8 };
 
@@ -69,6 +70,16 @@ struct object_path path_record(uint64_t cluster_id, uint32_t number)
 {
     return name_of(CLUSTER "/" RECORDS "/%0*" PRIu32 "-%0*" PRIu32, cluster_id, RECORD_DIGITS,
                    TIMELINE_NUMBER_MAX - number, RECORD_DIGITS, number);
+}
+
+struct object_path path_damage_dir(uint64_t cluster_id)
+{
+    return name_of(CLUSTER "/" DAMAGE "/", cluster_id);
+}
+
+struct object_path path_damage(uint64_t cluster_id, uint64_t version)
+{
+    return name_of(CLUSTER "/" DAMAGE "/%s" NUMBER, cluster_id, series_key(version).text, version);
 }
 
 struct object_path path_timeline_object(const struct timeline_id *timeline)
@@ -150,7 +161,9 @@ static const char *timeline_read(const char *name, struct timeline_id *ret_timel
         return NULL;
     memcpy(ret_timeline->name, at, size);
     ret_timeline->name[size] = '\0';
-    return strcmp(ret_timeline->name, RECORDS) != 0 ? at + size : NULL;
+    bool is_reserved =
+        strcmp(ret_timeline->name, RECORDS) == 0 || strcmp(ret_timeline->name, DAMAGE) == 0;
+    return is_reserved ? NULL : at + size;
 }
 
 uint32_t timeline_number(const struct timeline_id *timeline)
@@ -236,6 +249,14 @@ bool path_parse_record(const char *name, uint32_t *ret_number)
     at = at != NULL ? number_read(at, RECORD_DIGITS, 10, "", &number) : NULL;
     *ret_number = (uint32_t)number;
     return at != NULL && number > 0 && is_canonical(name, path_record(cluster_id, *ret_number));
+}
+
+bool path_parse_damage(const char *name, uint64_t *ret_version)
+{
+    uint64_t cluster_id;
+    const char *at = number_read(name, CLUSTER_DIGITS, 16, "/" DAMAGE "/", &cluster_id);
+    return at != NULL && series_key_parse(at, ret_version) &&
+           is_canonical(name, path_damage(cluster_id, *ret_version));
 }
 
 bool path_parse_numbered(const char *name, const char *dir, uint64_t *ret_number)

@@ -1,5 +1,6 @@
 /* object_path.h: the names of archive objects in a repository. The timeline records (timelines.h)
- * are <cluster>/timelines/<number>. Below <cluster>/<timeline>/ are:
+ * are <cluster>/timelines/<number>, and the damage record (damage.h) is <cluster>/damage/<version>.
+ * Below <cluster>/<timeline>/ are:
  *
  *   log/<first index>.seg          a log segment (segment.h)
  *   bundles/<first>-<last>.tar     a segment bundle (bundle.h)
@@ -62,6 +63,8 @@ struct object_path path_after_timelines(uint64_t cluster_id, uint32_t number);
 struct object_path path_cluster(uint64_t cluster_id); /* ends with a slash */
 struct object_path path_records(uint64_t cluster_id); /* ends with a slash */
 struct object_path path_record(uint64_t cluster_id, uint32_t number);
+struct object_path path_damage_dir(uint64_t cluster_id); /* ends with a slash */
+struct object_path path_damage(uint64_t cluster_id, uint64_t version);
 /* Returns the path of the record that started the timeline. */
 struct object_path path_timeline_object(const struct timeline_id *timeline);
 struct object_path path_segment(const struct timeline_id *timeline, uint64_t first_index);
@@ -89,6 +92,7 @@ bool path_parse_bundle(const char *name, struct path_log *ret_log);
 bool path_parse_base_file(const char *name, uint64_t *ret_index);
 bool path_parse_base(const char *name, uint64_t *ret_index);
 bool path_parse_record(const char *name, uint32_t *ret_number);
+bool path_parse_damage(const char *name, uint64_t *ret_version);
 /* Extracts the number of a numbered object in this subdirectory of a timeline. Returns
  * false if the name has another form, or the number exceeds INT64_MAX. */
 bool path_parse_numbered(const char *name, const char *dir, uint64_t *ret_number);

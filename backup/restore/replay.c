@@ -321,7 +321,7 @@ bool replay_check(struct replay *r, uint64_t state_hash)
 {
     return machine_state_hash(replay_state(r)) == state_hash ||
            error_set(r->error,
-                     "the state after entry %llu differs from the cluster's: do not use it, and "
+                     "the state after entry %llu " REPLAY_DIFFERS_TEXT ": do not use it, and "
                      "report this as a bug",
                      (unsigned long long)replay_state(r)->applied.index);
 }

@@ -21,9 +21,12 @@ struct scrub {
     struct error *error;
 };
 
-/* Reports the damaged object that s->error names. */
-static void problem_report(struct scrub *s)
+/* Reports the damaged manifest or restore point that s->error names. */
+static void problem_report(struct scrub *s, uint64_t index)
 {
+    if (!verify_is_inconclusive(s->error->message))
+        damage_found(s->options->damage, (struct damage){ DEPTH_NAMES, s->number, index, index, 0 },
+                     UINT64_MAX);
     s->result.read.problems++;
     s->options->problem(s->options->owner, s->error->message);
 }
@@ -98,7 +101,7 @@ static bool step(struct scrub *s)
     if (err == FETCH_DAMAGED && repository_was_cold(r))
         s->result.read.cold_index = index;
     else if (err == FETCH_DAMAGED)
-        problem_report(s);
+        problem_report(s, index + 1);
     bool ok = err == FETCH_OK ? span_verify(s, index > 0 ? &base : NULL) : err != FETCH_FAILED;
     s->below = index;
     return ok;
@@ -120,6 +123,9 @@ static bool timeline_find(struct scrub *s)
         s->timeline = record.id;
         return true;
     }
+    if (err == FETCH_ABSENT) /* the operator has removed the timeline */
+        damage_examined(s->options->damage,
+                        (struct damage){ DEPTH_REPLAY, s->number, 0, UINT64_MAX, 0 });
     s->result.timelines_skipped += err != FETCH_OK;
     s->below = 0;
     s->steps++;
@@ -135,7 +141,7 @@ static bool timeline_scrub(struct scrub *s)
                                  &s->result.read.points_unchecked, s->error);
     bool ok = err != FETCH_FAILED;
     if (ok && err != FETCH_OK)
-        problem_report(s);
+        problem_report(s, 0);
     for (; ok && s->below > 0 && s->steps < SCRUB_STEPS; s->steps++)
         ok = step(s);
     free(s->points);

@@ -320,6 +320,27 @@ groups:
           summary: "many keys were deleted or overwritten; run holdfastctl undo {{ $value }}"
           runbook: docs/runbook.md#holdfastincident
 
+      - alert: HoldfastArchiveVerificationFailed
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_archive_failed_verification_age_seconds{job!=""}
+              and holdfast_standby{job!=""} == 0
+          ) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "the backup has failed verification: the latest state may be impossible to restore"
+          runbook: docs/runbook.md#holdfastarchiveverificationfailed
+
+      - alert: HoldfastArchiveDamaged
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_archive_damage_age_seconds{job!=""} and holdfast_standby{job!=""} == 0
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "the archive is damaged: some points in time may be lost"
+          runbook: docs/runbook.md#holdfastarchivedamaged
+
       - alert: HoldfastArchiveUnverified
         expr: |
           max by (cluster, job, namespace) (

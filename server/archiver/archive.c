@@ -241,6 +241,26 @@ static uint64_t restorable_until_ms(const struct archive *a, const struct replic
     return waiting_ms < now_ms ? waiting_ms : now_ms; /* allow for clock skew */
 }
 
+/* The time is from another machine's clock, and 0 would mean that there is no failure. */
+static uint64_t failure_age_ms(uint64_t found_ms, uint64_t now_ms)
+{
+    return now_ms > found_ms ? now_ms - found_ms : 1;
+}
+
+/* A success says nothing while the damage record cannot be read. */
+static void verifications_describe(const struct archive *a, uint64_t now_ms,
+                                   struct archive_status *status)
+{
+    if (a->ship.step == SHIP_RUN && a->is_damage_current && a->verified_ms > 0 &&
+        now_ms > a->verified_ms)
+        status->verification_age_ms = now_ms - a->verified_ms;
+    if (a->damage.latest.depth != DEPTH_NONE)
+        status->failed_verification_age_ms = failure_age_ms(a->damage.latest.found_ms, now_ms);
+    if (a->damage.count > 0)
+        status->damage_age_ms = failure_age_ms(damage_ranges_found_ms(&a->damage), now_ms);
+    status->restore_ms = a->ship.expected.restore_ms;
+}
+
 struct archive_status archive_status(const struct archive *a)
 {
     const struct replication_slot *slot = archive_slot(a);
@@ -254,8 +274,8 @@ struct archive_status archive_status(const struct archive *a)
     status.restorable_ms = restorable_until_ms(a, slot, now_ms);
     uint64_t since_ms = status.restorable_ms > 0 ? status.restorable_ms : a->opened_ms;
     status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
-    if (a->ship.step == SHIP_RUN && a->verified_ms > 0 && now_ms > a->verified_ms)
-        status.verification_age_ms = now_ms - a->verified_ms;
+    if (a->ship.step != SHIP_IDLE)
+        verifications_describe(a, now_ms, &status);
     if (a->ship.step != SHIP_IDLE && a->prune_due_ms > 0 && now_ms > a->prune_due_ms)
         status.unpruned_s = (now_ms - a->prune_due_ms) / 1000;
     status.fence_error = a->chain.health.last_error.message;

@@ -48,15 +48,18 @@ struct archive_counters {
 };
 
 struct archive_status {
-    struct archive_counters counters; /* of this member */
-    uint64_t index;                   /* the repository has the log up to this entry */
-    uint64_t waiting_bytes;           /* leader only: committed but not yet archived */
-    uint64_t restorable_ms;           /* the latest time that can be restored; 0: none yet */
-    uint64_t behind_ms;               /* since restorable_ms, or since startup if that is 0 */
-    uint64_t seen_ms;                 /* leader only: restorable_ms according to its last scan */
-    uint64_t base_age_ms;             /* of the newest base backup; 0: none */
-    uint64_t verification_age_ms;     /* leader only: since the last verification */
-    uint64_t unpruned_s;              /* leader only: for how long expired files have accumulated */
+    struct archive_counters counters;    /* of this member */
+    uint64_t index;                      /* the repository has the log up to this entry */
+    uint64_t waiting_bytes;              /* leader only: committed but not yet archived */
+    uint64_t restorable_ms;              /* the latest time that can be restored; 0: none yet */
+    uint64_t behind_ms;                  /* since restorable_ms, or since startup if that is 0 */
+    uint64_t seen_ms;                    /* leader only: restorable_ms according to its last scan */
+    uint64_t base_age_ms;                /* of the newest base backup; 0: none */
+    uint64_t verification_age_ms;        /* leader only: since the last verification */
+    uint64_t failed_verification_age_ms; /* leader only: of the latest state (damage.h); 0: none */
+    uint64_t damage_age_ms; /* leader only: of damage anywhere in the history; 0: none */
+    uint64_t restore_ms;    /* leader only: the duration of the last drill; 0: unknown */
+    uint64_t unpruned_s;    /* leader only: for how long expired files have accumulated */
     /* of the last operation; "": it succeeded, or this member is not the leader */
     const char *last_error;
     uint64_t failing_fence_checks; /* leader only: at most one per repository */

@@ -4,6 +4,7 @@
 
 #include "backup/format/keys.h"
 #include "base/assert.h"
+#include "base/number.h"
 #include "proto/pb_value.h"
 #include "server/archiver/handover.h"
 #include "server/archiver/inventory.h"
@@ -185,12 +186,18 @@ struct archive_status archives_status(const struct archives *all)
     const char *fence_error = worst.fence_error;
     uint64_t failing_fence_checks = worst.failing_fence_checks;
     uint64_t unpruned_s = worst.unpruned_s;
+    uint64_t failed_ms = worst.failed_verification_age_ms;
+    uint64_t damage_ms = worst.damage_age_ms;
+    uint64_t restore_ms = worst.restore_ms;
     for (size_t i = 1; i < all->count; i++) {
         struct archive_status status = archive_status(all->items[i]);
         counters_add(&counters, &status.counters);
         failing_fence_checks += status.failing_fence_checks;
         if (status.unpruned_s > unpruned_s)
             unpruned_s = status.unpruned_s;
+        failed_ms = max_u64(failed_ms, status.failed_verification_age_ms);
+        damage_ms = max_u64(damage_ms, status.damage_age_ms);
+        restore_ms = max_u64(restore_ms, status.restore_ms);
         if (fence_error[0] == '\0')
             fence_error = status.fence_error;
         if (status.behind_ms > worst.behind_ms ||
@@ -202,6 +209,9 @@ struct archive_status archives_status(const struct archives *all)
     worst.fence_error = fence_error;
     worst.failing_fence_checks = failing_fence_checks;
     worst.unpruned_s = unpruned_s;
+    worst.failed_verification_age_ms = failed_ms;
+    worst.damage_age_ms = damage_ms;
+    worst.restore_ms = restore_ms;
     return worst;
 }
 

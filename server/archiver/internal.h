@@ -3,6 +3,7 @@
 #ifndef SERVER_ARCHIVER_INTERNAL_H
 #define SERVER_ARCHIVER_INTERNAL_H
 
+#include "backup/format/damage.h"
 #include "backup/restore/merge.h"
 #include "base/error.h"
 #include "server/archiver/appender.h"
@@ -13,8 +14,9 @@
 
 enum {
     ARCHIVE_SEGMENT_MS = 1000,
-    ARCHIVE_IDLE_MS = 12000, /* longer than the usual pause between an application's writes */
-    ARCHIVE_SCAN_MS = 60000, /* between scans of the repository */
+    ARCHIVE_IDLE_MS = 12000,   /* longer than the usual pause between an application's writes */
+    ARCHIVE_SCAN_MS = 60000,   /* between scans of the repository */
+    ARCHIVE_REPAIR_MS = 60000, /* from a damaged base backup to its replacement; doubles */
     ARCHIVE_SEGMENT_BYTES = 1 << 20,
 };
 
@@ -23,13 +25,15 @@ enum {
 struct upload {
     struct repository_job job;
     struct base_writer writer;
-    bool has_next;            /* another upload is queued */
-    uint64_t requested_index; /* see archive_request_base */
-    uint64_t pace_ms;         /* earliest start of the next file */
-    uint64_t verified_ms;     /* 0: no verification record was found */
-    uint32_t abandoned;       /* attempts since the last success */
-    bool has_yielded;         /* one of them was abandoned for a request to reclaim space */
-    uint64_t retry_ms;        /* earliest start of the next attempt */
+    bool has_next;              /* another upload is queued */
+    uint64_t requested_index;   /* see archive_request_base */
+    uint64_t pace_ms;           /* earliest start of the next file */
+    uint64_t verified_ms;       /* 0: no verification record was found */
+    uint32_t repairs;           /* base backups for failed verifications, since a quiet interval */
+    uint32_t repairs_if_stored; /* decided at the start: a scan may see the manifest before us */
+    uint32_t abandoned;         /* attempts since the last success */
+    bool has_yielded;           /* one of them was abandoned for a request to reclaim space */
+    uint64_t retry_ms;          /* earliest start of the next attempt */
 };
 
 /* ---- ship.c: log shipping ---- */
@@ -51,18 +55,23 @@ struct scan_target {
     uint64_t scan_count;          /* scans that this leader has completed */
     bool updates_hold;            /* the scan stores incident_ms as META_INCIDENT */
     uint64_t incident_ms;
+    uint64_t verified_ms; /* the last scan's, with which restore_ms was read */
+    uint64_t restore_ms;
 };
 
 struct scan_result {
     bool has_timeline; /* it exists and can be continued; otherwise see `why` */
     struct error why;
-    struct segment last;  /* the newest segment up to the slot, or the timeline's start */
-    struct segment ahead; /* a later one, near the end of the log or beyond; last.index 0: none */
-    bool is_complete;     /* no segment has been lost since the last scan */
-    bool has_base;        /* a base backup at least as recent as the slot's */
-    struct base base;     /* the newest base backup; pos.index 0: none */
-    uint64_t due_ms;      /* meta_prune_due_ms; 0: this scan did not look */
-    uint64_t verified_ms; /* time of the last verification, or the timeline's start */
+    struct segment last;    /* the newest segment up to the slot, or the timeline's start */
+    struct segment ahead;   /* a later one, near the end of the log or beyond; last.index 0: none */
+    bool is_complete;       /* no segment has been lost since the last scan */
+    bool has_base;          /* a base backup at least as recent as the slot's */
+    struct base base;       /* the newest base backup; pos.index 0: none */
+    uint64_t due_ms;        /* meta_prune_due_ms; 0: this scan did not look */
+    uint64_t verified_ms;   /* time of the last verification, or the timeline's start */
+    uint64_t restore_ms;    /* the duration of the last drill; 0: unknown */
+    bool has_damage_record; /* it could be read, or there is none */
+    struct damage_record damage;
 };
 
 /* What this leader has observed in the repository. Unlike scan_result, jobs never write it. */
@@ -134,11 +143,13 @@ struct archive {
     struct request slot_request;
     uint8_t slot_command[REPL_SLOT_COMMAND_BYTES_MAX];
     bool slot_in_flight;
-    bool slot_needs_entry; /* write it even if it is up to date, to advance the log */
-    uint64_t opened_ms;    /* wall clock */
-    uint64_t verified_ms;  /* time of the last verification, or the timeline's start */
-    uint64_t prune_due_ms; /* see meta_prune_due_ms */
-    uint64_t wake_ms;      /* when the next turn is needed */
+    bool slot_needs_entry;       /* write it even if it is up to date, to advance the log */
+    uint64_t opened_ms;          /* wall clock */
+    uint64_t verified_ms;        /* time of the last verification, or the timeline's start */
+    struct damage_record damage; /* as last read */
+    bool is_damage_current;      /* by the last scan */
+    uint64_t prune_due_ms;       /* see meta_prune_due_ms */
+    uint64_t wake_ms;            /* when the next turn is needed */
     bool is_stopped;
 };
 

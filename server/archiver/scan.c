@@ -142,6 +142,29 @@ static uint64_t verification_time_find(struct repository *r, const struct timeli
                : timeline->began_ms;
 }
 
+/* Only a new verification record can be that of a new drill. */
+static uint64_t restore_time_find(struct repository *r, const struct timeline_id *id,
+                                  const struct scan_target *expected, uint64_t verified_ms)
+{
+    uint64_t drilled_ms, restore_ms;
+    if (verified_ms == expected->verified_ms)
+        return expected->restore_ms;
+    return verification_find_drill(r, id, &drilled_ms) == REPOSITORY_OK && drilled_ms > 0 &&
+                   verification_read(r, id, drilled_ms, &restore_ms) == REPOSITORY_OK
+               ? restore_ms
+               : 0;
+}
+
+static void verifications_find(struct repository *r, const struct timeline_record *timeline,
+                               const struct scan_target *expected, struct scan_result *found)
+{
+    found->verified_ms = verification_time_find(r, timeline);
+    if (found->verified_ms != timeline->began_ms)
+        found->restore_ms = restore_time_find(r, &timeline->id, expected, found->verified_ms);
+    found->has_damage_record =
+        damage_load(r, timeline->id.cluster_id, &found->damage) == REPOSITORY_OK;
+}
+
 /* Costs nothing on a young timeline, or in the first scan, which archiving waits for. */
 static uint64_t prune_due_find(struct repository *r, const struct timeline_record *timeline,
                                const struct base *newest, uint64_t scan_count)
@@ -170,7 +193,7 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
     if (err == FETCH_OK) {
         if (!timeline_keys_check(&timeline, &job->error))
             return false;
-        ret_found->verified_ms = verification_time_find(job->repository, &timeline);
+        verifications_find(job->repository, &timeline, expected, ret_found);
         if (!segment_find(job, id, expected, &last) ||
             !ahead_find(job, id, &last, &ret_found->ahead) ||
             !base_find(job, id, expected->slot.base_index, ret_found))

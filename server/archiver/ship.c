@@ -123,6 +123,17 @@ static void base_adopt(struct archive *a)
     a->wanted.base_ms = found->base.wall_ms;
 }
 
+static void damage_adopt(struct archive *a)
+{
+    const struct scan_result *found = &a->ship.found;
+    a->is_damage_current = found->has_damage_record;
+    if (!found->has_damage_record)
+        return;
+    if (found->damage.latest.depth != DEPTH_NONE && found->damage.version != a->damage.version)
+        LOG_WARNF("a verification of the backup has failed; see `holdfastctl backup status`");
+    a->damage = found->damage;
+}
+
 static void on_scanned(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
@@ -146,7 +157,9 @@ static void on_scanned(struct repository_job *job, bool ok)
     s->begin_index = 0;
     s->slot_index = slot->index;
     s->ahead_index = s->found.ahead.first_index;
-    a->verified_ms = s->found.verified_ms;
+    a->verified_ms = s->expected.verified_ms = s->found.verified_ms;
+    s->expected.restore_ms = s->found.restore_ms;
+    damage_adopt(a);
     if (s->found.due_ms > 0 || s->expected.scan_count == 0)
         a->prune_due_ms = s->found.due_ms;
     base_adopt(a);

@@ -15,6 +15,7 @@ enum {
     GRACE_MS = 2000,     /* a request to reclaim space does not abort a younger attempt */
     RETRY_MS_MIN = 5000, /* after an abandoned attempt; doubles */
     RETRY_DOUBLINGS_MAX = 7,
+    REPAIR_DOUBLINGS_MAX = 20, /* two years; the regular interval comes first */
 };
 
 /* ---- life cycle ---- */
@@ -113,6 +114,36 @@ static bool export_renew(struct archive *a, uint64_t now_ms)
     return base_writer_renew(&u->writer, now_ms + HOLD_MS);
 }
 
+/* ---- repairs after a failed verification ---- */
+
+static bool needs_repair(const struct archive *a)
+{
+    return damage_needs_base(&a->damage, timeline_number(&a->ship.timeline), a->wanted.base_index);
+}
+
+/* Anyone who can write to the repository can record a failure, and a repository may damage every
+ * upload, so each repair waits twice as long as the last. The wait counts from the slot's base
+ * backup, which a new leader knows too, and never from a time in the record. */
+static bool is_repair_due(const struct archive *a, uint64_t wall_ms)
+{
+    uint64_t base_ms = a->wanted.base_ms;
+    uint64_t distance_ms = wall_ms > base_ms ? wall_ms - base_ms : base_ms - wall_ms;
+    return needs_repair(a) && distance_ms >= (uint64_t)ARCHIVE_REPAIR_MS << a->upload.repairs;
+}
+
+/* Only a whole interval without a base backup resets the wait. A verification that passes does not,
+ * since that can be forged as well. */
+static uint32_t repairs_after_next(const struct archive *a)
+{
+    struct io *io = a->options.io;
+    uint32_t repairs = a->upload.repairs;
+    if (needs_repair(a))
+        return repairs + (repairs < REPAIR_DOUBLINGS_MAX);
+    bool is_regular = a->wanted.base_ms > 0 &&
+                      io->ops->wall_ms(io) >= a->wanted.base_ms + a->options.base_interval_ms;
+    return is_regular ? 0 : repairs;
+}
+
 /* ---- objects ---- */
 
 static bool put_run(struct repository_job *job)
@@ -128,6 +159,7 @@ static bool put_run(struct repository_job *job)
 static void on_stored(struct archive *a)
 {
     struct upload *u = &a->upload;
+    u->repairs = u->repairs_if_stored;
     u->abandoned = 0;
     u->has_yielded = false;
     a->counters.bases++;
@@ -179,7 +211,7 @@ static bool is_due(const struct archive *a)
     return a->ship.step == SHIP_RUN && a->ship.appender.state != APPENDER_COMPARING &&
            a->ship.job.failures == 0 && node_leads(a->options.node) &&
            a->ship.appender.end.last.index >= a->ship.ahead_index &&
-           (a->wanted.base_index == 0 || is_requested(a) ||
+           (a->wanted.base_index == 0 || is_requested(a) || is_repair_due(a, wall_ms) ||
             wall_ms >= a->wanted.base_ms + a->options.base_interval_ms ||
             a->wanted.base_ms > wall_ms + a->options.base_interval_ms);
 }
@@ -203,6 +235,7 @@ static void idle_turn(struct archive *a, uint64_t now_ms)
         return;
     a->upload.has_next = false;
     a->upload.pace_ms = 0;
+    a->upload.repairs_if_stored = repairs_after_next(a);
     base_writer_begin(&a->upload.writer, a->options.io, a->options.node, &a->ship.timeline);
 }
 

@@ -376,6 +376,16 @@ static void check_archive(const struct check *c, const Holdfastpb__BackupStats *
         health_note(c, HEALTH_WARNING,
                     "The leader's log has the reason (runbook: HoldfastFenceCheckFailing).",
                     "the leader cannot check whether another cluster has superseded this one");
+    if (b->failed_verification_age_ms > 0)
+        health_note(c, HEALTH_FAILED,
+                    "The leader takes a new base backup. `holdfastctl backup status` says how to "
+                    "verify it (runbook: HoldfastArchiveVerificationFailed).",
+                    "a verification has failed: the latest state may be impossible to restore");
+    else if (c->health->leader &&
+             health_is_set(c->health->leader, "holdfast_archive_damage_age_seconds"))
+        health_note(c, HEALTH_WARNING,
+                    "Run `holdfastctl backup status` (runbook: HoldfastArchiveDamaged).",
+                    "the archive is damaged: some earlier points in time may be lost");
     if (b->verification_age_ms > VERIFICATION_AGE_MS_MAX)
         health_note(c, HEALTH_WARNING,
                     "Run `holdfastctl backup verify` (runbook: HoldfastArchiveUnverified).",

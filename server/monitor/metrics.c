@@ -97,6 +97,8 @@ struct values {
     struct node_witness_counters witness;
     uint64_t archive_base_age_us;
     uint64_t archive_verification_age_us;
+    uint64_t archive_failed_verification_age_us;
+    uint64_t archive_damage_age_us;
     struct incidents_open incidents;
     uint64_t archive_seen_s;
     struct process_usage process;
@@ -167,6 +169,8 @@ static void read_archive(struct values *v, const struct archives *archive)
     v->archive_behind_us = v->archive.behind_ms * 1000;
     v->archive_base_age_us = v->archive.base_age_ms * 1000;
     v->archive_verification_age_us = v->archive.verification_age_ms * 1000;
+    v->archive_failed_verification_age_us = v->archive.failed_verification_age_ms * 1000;
+    v->archive_damage_age_us = v->archive.damage_age_ms * 1000;
 }
 
 static void read_role(struct values *v, struct node *node)
@@ -582,6 +586,11 @@ static const struct metric metrics[] = {
       "Age of the newest base backup in the repository; 0 if there is none." },
     { "holdfast_archive_verification_age_seconds", AGE, AT(archive_verification_age_us),
       "On the leader: time since the backup was last verified successfully." },
+    { "holdfast_archive_failed_verification_age_seconds", AGE,
+      AT(archive_failed_verification_age_us),
+      "On the leader: time since the latest state failed verification; 0 once it has passed." },
+    { "holdfast_archive_damage_age_seconds", AGE, AT(archive_damage_age_us),
+      "On the leader: time since damage was found anywhere in the archive; 0 once it is gone." },
     { "holdfast_archive_unpruned_seconds", GAUGE, AT(archive.unpruned_s),
       "On the leader: time for which files beyond the retention window have accumulated." },
     { "holdfast_archive_seen_timestamp_seconds", GAUGE, AT(archive_seen_s),

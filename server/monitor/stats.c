@@ -137,6 +137,8 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     to->backup->behind_ms = status.behind_ms;
     to->backup->base_age_ms = status.base_age_ms;
     to->backup->verification_age_ms = status.verification_age_ms;
+    to->backup->failed_verification_age_ms = status.failed_verification_age_ms;
+    to->backup->restore_ms = status.restore_ms;
     to->backup->error = (char *)(uintptr_t)status.last_error;
     to->backup->fence_error = (char *)(uintptr_t)status.fence_error;
     return true;

@@ -155,6 +155,55 @@ def test_members_report_the_age_of_the_last_verification(saved, backup):
     wait_until(lambda: 0 < metric(node, "holdfast_archive_verification_age_seconds") < 86400)
 
 
+def test_a_failed_drill_stands_until_a_drill_passes(saved, backup):
+    node = saved.nodes[0]
+
+    def doctor():
+        node.stop()  # a new leader reads the record at once
+        node.start().wait_ready()
+        wait_until(lambda: metric(node, "holdfast_archive_verification_age_seconds") > 0)
+        return holdfastctl(node.endpoint, "doctor", check=False).stdout.decode()
+
+    assert "none of the given keys" in backup.ctl("backup", "drill", keys=backup.members, check=False)
+    assert not list(backup.root.glob("*/damage"))
+    path = layout.row_files(backup.root)[0]
+    content = path.read_bytes()
+    path.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
+    assert "Unresolved: the latest state failed" in backup.ctl("backup", "drill", check=False)
+    assert "Unresolved: the latest state failed" in backup.ctl("backup", "check")
+    output = backup.ctl("backup", "status", check=False)
+    assert "Error: problems found" in output and "recoverable" not in output
+    assert "a verification has failed" in doctor()
+    holdfastctl(node.endpoint, "backup", "now")
+    assert "the latest state failed" not in backup.ctl("backup", "drill")
+    assert "some earlier points in time may be lost" in doctor()
+    path.write_bytes(content)
+    assert "Unresolved" not in backup.ctl("backup", "verify")
+    assert "recoverable to any point" in backup.ctl("backup", "status")
+    node.stop()
+    for manifest in layout.manifests(backup.root):
+        manifest.write_bytes(manifest.read_bytes()[:-200])
+    assert "Unresolved: the latest state failed" in backup.ctl("backup", "drill", check=False)
+
+
+def test_a_member_does_not_start_empty_after_an_interrupted_restore(saved, backup):
+    node = Node("default", saved.directory, *free_ports(2), [])
+    node.flags += ["--initial-cluster", f"default={node.peer_url}"]
+    restore = ["restore", "--data-dir", node.data_dir, "--initial-cluster", f"default={node.peer_url}",
+               "--initial-advertise-peer-urls", node.peer_url]
+    killed = run(["sh", "-c", 'RESTORE=$$ exec "$@"', "sh", HOLDFASTCTL, *restore,
+                  "--repository", "exec:kill -9 $RESTORE; :"], check=False)
+    assert killed.returncode == -9
+    assert "Error" in backup.ctl(*restore, "--revision=99", check=False)
+    for _ in range(2):
+        assert node.start().wait_exit() == 4 and "Run the same `holdfastctl restore`" in node.log
+    backup.ctl(*restore)
+    assert os.listdir(node.data_dir) == ["member"]
+    node.start().wait_ready()
+    assert b"a secret" in holdfastctl(node.endpoint, "get", "app/name").stdout
+    node.stop()
+
+
 def test_a_base_backup_is_restorable_without_the_log_after_it(saved, backup, tmp_path):
     holdfastctl(saved.endpoints, "put", "later", "value")
     wait_archived(saved)

@@ -1,5 +1,8 @@
 /* Archiving when some members cannot reach the repository, during compaction, and at shutdown. */
+#include "backup/restore/verify.h"
+#include "rpc/loop/loop.h"
 #include "server/archiver/archives.h"
+#include "server/archiver/internal.h"
 #include "server/cluster/change.h"
 #include "server/cluster/transfer.h"
 #include "state/members/epoch.h"
@@ -507,6 +510,110 @@ static void test_first_base(struct scenario_run *s)
     scenario_expect(s, archives_status(archives).counters.bases == 1, "it was taken again");
 }
 
+/* ---- failed verifications ---- */
+
+static void on_problem(void *owner, const char *text)
+{
+    sim_trace_line(owner, "verify: %s", text);
+}
+
+/* Runs `backup verify`, or `backup check` if `days` is 0, on a machine whose clock is far ahead. */
+static void verify(struct scenario_run *s, uint32_t days)
+{
+    struct repository *r = fake_repository_operator_open(s->sim->fake_repository);
+    struct catalog c;
+    struct damage_check check;
+    struct damage_record record;
+    struct verify_result result;
+    struct error error;
+    const struct verify_options options = { .catalog = &c,
+                                            .worker_pool = { fake_repository_loop_open(), &r, 1 },
+                                            .sample.days = days,
+                                            .damage = &check,
+                                            .problem = on_problem,
+                                            .owner = s->sim };
+    ASSERT(catalog_open(&c, r, "", "", &error) && catalog_extend(&c, CATALOG_ALL));
+    damage_check_begin(&check, r, c.timeline.id.cluster_id, timeline_number(&c.timeline.id),
+                       2 * SIM_WALL_START_MS);
+    ASSERT(verify_run(&options, &result, &error));
+    ASSERT(damage_check_end(&check, r, &record) == REPOSITORY_OK);
+    catalog_done(&c);
+    loop_close(options.worker_pool.loop);
+    repository_close(r);
+}
+
+static struct archive_status leader_status(struct scenario_run *s)
+{
+    struct sim_host *leader = scenario_host(s, scenario_leader(s));
+    return scenario_has_failed(s) ? (struct archive_status){ 0 }
+                                  : archives_status(daemon_monitor(leader->daemon)->archive);
+}
+
+/* Returns the leader, which takes no regular base backups in the time of these scenarios. */
+static uint32_t begin_without_bases(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < node_count(s); i++)
+        scenario_host(s, i)->flags.backup_base_interval_ms = 24 * 3600 * 1000;
+    return begin(s);
+}
+
+static void base_damage(struct scenario_run *s)
+{
+    struct fake_repository *v = s->sim->fake_repository;
+    fake_repository_flip(v, fake_repository_name(v, "/rows-", 0).text, 200);
+}
+
+static void test_verification_fails(struct scenario_run *s)
+{
+    enum { NOTICE_MS = ARCHIVE_SCAN_MS + 5000 };
+    struct fake_repository *v = s->sim->fake_repository;
+    uint32_t leader = begin_without_bases(s);
+    size_t bases = fake_repository_bases(v);
+    if (scenario_has_failed(s))
+        return;
+    base_damage(s);
+    verify(s, 1);
+    verify(s, 0);
+    if (coin(s)) {
+        scenario_advance(s, prng_below(&s->rng, NOTICE_MS));
+        sim_host_kill(scenario_host(s, leader));
+        scenario_leader_except(s, leader);
+        scenario_heal(s);
+    }
+    scenario_advance(s, 4 * NOTICE_MS);
+    scenario_expect(s, fake_repository_bases(v) == bases + 1, "the leader took %zu base backups",
+                    fake_repository_bases(v) - bases);
+    scenario_expect(s, leader_status(s).failed_verification_age_ms > 0,
+                    "the failure was resolved without a verification");
+    verify(s, 1);
+    scenario_advance(s, NOTICE_MS);
+    const struct archive_status status = leader_status(s);
+    scenario_expect(s, status.failed_verification_age_ms == 0 && status.damage_age_ms > 0,
+                    "only the damage to the old base backup should remain");
+}
+
+/* Each new base backup is damaged in turn, after a verification that it has passed. */
+static void test_verification_keeps_failing(struct scenario_run *s)
+{
+    enum { MINUTES = 20, ROUND_MS = 10000 };
+    struct fake_repository *v = s->sim->fake_repository;
+    begin_without_bases(s);
+    size_t first = fake_repository_bases(v), damaged = 0;
+    for (uint32_t ms = 0; ms < MINUTES * 60000 && !scenario_has_failed(s); ms += ROUND_MS) {
+        if (damaged < fake_repository_bases(v)) {
+            damaged = fake_repository_bases(v);
+            verify(s, 1);
+            scenario_advance(s, coin(s) ? ARCHIVE_SCAN_MS : 0);
+            base_damage(s);
+            verify(s, 1);
+        }
+        scenario_advance(s, ROUND_MS);
+    }
+    size_t repairs = fake_repository_bases(v) - first;
+    scenario_expect(s, repairs == 4, "%zu base backups, after waits of 1, 2, 4 and 8 minutes",
+                    repairs);
+}
+
 const struct scenario scenarios_of_archiving[] = {
     { "records-expire", "archiving continues after the timeline records have expired",
       test_records_expire, .nodes = 3, .backup = ARCHIVE_ONLY },
@@ -548,5 +655,9 @@ const struct scenario scenarios_of_archiving[] = {
       test_stop_in_time, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "first-base-backup", "a new cluster does not mistake its first base backup for a lost one",
       test_first_base, .nodes = 1, .backup = ARCHIVE_ONLY },
+    { "verification-fails", "any leader takes one new base backup, and reports the failure",
+      test_verification_fails, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "verification-keeps-failing", "it waits longer before each further one",
+      test_verification_keeps_failing, .nodes = 1, .backup = ARCHIVE_ONLY },
     { 0 },
 };

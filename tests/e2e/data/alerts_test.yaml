@@ -443,6 +443,31 @@ tests:
               summary: 'the backup has not been verified for a week: check the holdfast-backup jobs'
               runbook: docs/runbook.md#holdfastarchiveunverified
 
+  - name: a verification fails, and the new base backup passes
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_standby{job="kv",instance="n1"}', values: '0x10'}
+      - {series: 'holdfast_archive_failed_verification_age_seconds{job="kv",instance="n1"}', values: '0 30 90 0x7'}
+      - {series: 'holdfast_archive_damage_age_seconds{job="kv",instance="n1"}', values: '0 30+60x9'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: HoldfastArchiveVerificationFailed
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv}
+            exp_annotations:
+              summary: 'the backup has failed verification: the latest state may be impossible to restore'
+              runbook: docs/runbook.md#holdfastarchiveverificationfailed
+      - eval_time: 5m
+        alertname: HoldfastArchiveVerificationFailed
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: HoldfastArchiveDamaged
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv}
+            exp_annotations:
+              summary: 'the archive is damaged: some points in time may be lost'
+              runbook: docs/runbook.md#holdfastarchivedamaged
+
   - name: all members report the same incident
     interval: 1m
     input_series:

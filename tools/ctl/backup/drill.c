@@ -7,6 +7,7 @@
 #include "backup/restore/snapshot_restore.h"
 #include "storage/disk/layout.h"
 #include "tools/ctl/backup/drill_server.h"
+#include "tools/ctl/backup/findings.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/commands.h"
 
@@ -40,7 +41,8 @@ static void result_print(struct output *o, const struct recovery_result *result,
 }
 
 /* Replay also verifies the state against the cluster's hashes (backup/restore/replay.h). */
-static bool drill(struct source *s, struct output *o, struct ctl_error *ret_error)
+static bool drill(struct source *s, struct output *o, struct damage_check *damage,
+                  struct ctl_error *ret_error)
 {
     struct plan plan;
     char data_dir[SOURCE_PATH_BYTES + 8];
@@ -72,18 +74,23 @@ static bool drill(struct source *s, struct output *o, struct ctl_error *ret_erro
     bool ok = recovery_run(&options, &result, &s->error);
     struct times took = { .restored_ms = clock_now_ms() - start_ms };
     ctl_progress_end(&s->progress);
-    if (!ok)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    findings_on_replay(s, damage, &plan, ok);
+    if (!ok) {
+        ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+        findings_diagnose(s, damage);
+        return false;
+    }
     if (!drill_probe(s->ctl, data_dir, ret_error))
         return false;
     took.responded_ms = clock_now_ms() - start_ms;
     if (result.is_fenced)
         source_fence_warn(s);
     result_print(o, &result, took);
+    if (error_is_set(&s->catalog.fallback) || error_is_set(&s->catalog.damaged))
+        findings_diagnose(s, damage);
     if (error_is_set(&s->catalog.fallback))
-        return ctl_fail(
-            ret_error, CTL_EXIT_ERROR,
-            "a base backup is damaged: remove its manifest, and the leader will upload a new one");
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "a base backup is damaged, so the restore depended on an older one");
     source_record_verification(s, took.responded_ms);
     return true;
 }
@@ -94,7 +101,11 @@ static enum ctl_exit drill_run(struct ctl *ctl)
     struct source s = { 0 };
     struct output o = output_begin(ctl);
     struct ctl aside = output_aside(&o);
-    bool ok = source_open(&s, &aside, &error) && drill(&s, &o, &error);
+    struct damage_check damage;
+    bool ok = source_open(&s, &aside, &error);
+    findings_begin(&s, ok, &damage);
+    ok = ok && drill(&s, &o, &damage, &error);
+    findings_end(&s, &damage);
     source_close(&s);
     return output_end(&o, ok ? NULL : &error);
 }

@@ -8,6 +8,7 @@
 #include <sys/time.h>
 
 #include "backup/format/meta.h"
+#include "backup/format/retention.h"
 #include "backup/format/verification.h"
 #include "backup/restore/fallback.h"
 #include "backup/restore/snapshot_restore.h"
@@ -75,7 +76,9 @@ bool source_extend(struct source *s, struct catalog_horizon horizon, struct ctl_
     return catalog_extend(&s->catalog, horizon) || fail(s, ret_error);
 }
 
-bool source_pruned_window(const struct source *s, uint64_t *window_ms, struct ctl_error *ret_error)
+/* Leaves *window_ms unchanged unless `backup prune` has recorded a window that can be read. */
+static bool pruned_window_read(const struct source *s, uint64_t *window_ms,
+                               struct ctl_error *ret_error)
 {
     enum repository_err err =
         meta_read(s->repository, &s->catalog.timeline.id, META_WINDOW, window_ms);
@@ -87,10 +90,27 @@ bool source_extend_recent(struct source *s, uint64_t window_ms, uint64_t *ret_ol
                           struct ctl_error *ret_error)
 {
     uint64_t pruned_ms = 0;
-    return source_pruned_window(s, &pruned_ms, ret_error) &&
+    return pruned_window_read(s, &pruned_ms, ret_error) &&
            (verify_horizon_load(&s->catalog, max_u64(window_ms, pruned_ms), source_now_ms(),
                                 ret_old_index) ||
             fail(s, ret_error));
+}
+
+bool source_expected_window(const struct source *s, uint64_t *ret_window_ms,
+                            struct ctl_error *ret_error)
+{
+    uint64_t pruned_ms = UINT64_MAX;
+    bool ok = pruned_window_read(s, &pruned_ms, ret_error);
+    *ret_window_ms = min_u64(pruned_ms, RETENTION_DEFAULT.window_ms);
+    return ok;
+}
+
+bool source_had_outage(const struct source *s)
+{
+    for (size_t i = 0; i < REDO_HANDLES_MAX; i++)
+        if (repository_had_outage(s->handles[i]))
+            return true;
+    return false;
 }
 
 static void fallback_warn(struct source *s)

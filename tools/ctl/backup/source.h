@@ -62,9 +62,11 @@ bool source_extend(struct source *s, struct catalog_horizon horizon, struct ctl_
  * the one that `backup prune` keeps. */
 bool source_extend_recent(struct source *s, uint64_t window_ms, uint64_t *ret_old_index,
                           struct ctl_error *ret_error) MUST_USE;
-/* Leaves *window_ms unchanged unless `backup prune` has recorded a window that can be read. */
-bool source_pruned_window(const struct source *s, uint64_t *window_ms, struct ctl_error *ret_error)
-    MUST_USE;
+/* Finds the recovery window that a check expects: the default, or less if that is all that
+ * `backup prune` keeps. */
+bool source_expected_window(const struct source *s, uint64_t *ret_window_ms,
+                            struct ctl_error *ret_error) MUST_USE;
+bool source_had_outage(const struct source *s); /* repository_had_outage, for any handle */
 void source_close(struct source *s);
 
 /* Switches to the parent timeline. *ret_index is the last entry that both timelines share.

@@ -7,6 +7,7 @@
 #include "backup/format/verification.h"
 #include "backup/restore/verify.h"
 #include "base/number.h"
+#include "tools/ctl/backup/findings.h"
 #include "tools/ctl/backup/object_lock.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
@@ -62,13 +63,22 @@ static bool restorable_print(struct source *s, struct output *o, uint64_t old_in
                                             .problem = on_problem,
                                             .progress = on_progress,
                                             .owner = o };
+    struct damage_record damage;
+    if (damage_load(s->repository, s->catalog.timeline.id.cluster_id, &damage) != REPOSITORY_OK)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
     output_list(o, "problems");
     if (!verify_run(&options, &result, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    size_t failures = findings_describe(&damage, on_problem, o);
     output_close(o);
-    *ret_problems = result.problems;
+    *ret_problems = result.problems + failures;
     if (result.until_ms == 0)
         output_line(o, "Nothing can be restored: every base backup is missing files\n");
+    else if (damage.latest.depth != DEPTH_NONE)
+        output_line(o, "Latest restore point: unknown, until a verification has passed\n");
+    else if (failures > 0)
+        output_line(o, "Latest restore point: %s; some earlier points may be lost\n",
+                    time_spec_format(result.until_ms, until));
     else if (result.since_ms > 0)
         output_line(o, "Latest restore point: %s; recoverable to any point in time since %s\n",
                     time_spec_format(result.until_ms, until),
@@ -78,6 +88,10 @@ static bool restorable_print(struct source *s, struct output *o, uint64_t old_in
                     "Latest restore point: %s; the log has a gap after it "
                     "(run `backup check` for details)\n",
                     time_spec_format(result.until_ms, until));
+    if (failures > 0)
+        result.since_ms = 0;
+    if (damage.latest.depth != DEPTH_NONE)
+        result.until_ms = 0;
     source_window_print(o, &result);
     source_unchecked_print(s, o, &result);
     return true;
@@ -164,7 +178,8 @@ const struct ctl_command ctl_backup_status_command = {
     .name = "backup status",
     .arguments = "--repository <URL>",
     .summary = "Shows a cluster's base backups, recovery window and restore points",
-    .details = "Exits with status 1 if the latest state or a restore point cannot be restored.\n"
+    .details = "Exits with status 1 if the latest state or a restore point cannot be restored,\n"
+               "or if a verification or drill has found damage that is not resolved yet.\n"
                "Like `backup check`, it covers the retention window and 54 older base backups.",
     .examples = "holdfastctl backup status --repository s3://bucket/prefix --keys recovery.key",
     .has_json = true,

@@ -30,6 +30,7 @@ static void teardown(void)
 TestSuite(verify, .init = setup, .fini = teardown);
 
 static char problems[4096];
+static struct damage_check *running; /* NULL: nothing is recorded */
 
 static void on_problem(void *owner, const char *text)
 {
@@ -53,6 +54,7 @@ static struct verify_result verify_catalog(struct catalog *catalog, uint64_t win
                                             .worker_pool = rig.worker_pool,
                                             .sample = sample,
                                             .window_ms = window_ms,
+                                            .damage = running,
                                             .problem = on_problem,
                                             .progress = on_progress };
     problems[0] = '\0';
@@ -332,4 +334,89 @@ Test(verify, a_restore_point_is_not_given_up_for_a_problem_that_may_have_a_remed
     cr_assert_gt(check().problems, 1, "%s", problems);
     cr_assert_not_null(strstr(problems, "restore-points/m: "), "%s", problems);
     cr_assert_null(strstr(problems, "remove it"), "%s", problems);
+}
+
+/* ---- the damage record ---- */
+
+static const struct sample listing = { .days = 0 }, everything = { .days = 1 };
+
+static struct damage_record recorded(struct sample sample)
+{
+    static uint64_t now_ms;
+    struct damage_check check;
+    struct damage_record record;
+    damage_check_begin(&check, rig.repository, ARCHIVE_RIG_CLUSTER, timeline_number(&rig.timeline),
+                       ++now_ms);
+    running = &check;
+    verify_sample(14 * DAY_MS, sample);
+    running = NULL;
+    cr_assert_eq(damage_check_end(&check, rig.repository, &record), REPOSITORY_OK);
+    cr_assert_eq(damage_load(rig.repository, ARCHIVE_RIG_CLUSTER, &record), REPOSITORY_OK);
+    return record;
+}
+
+Test(verify, a_failure_stands_until_a_check_as_deep_has_passed)
+{
+    cr_assert_eq(recorded(everything).version, 0);
+    damage(base_file_name(&bases[1], 0));
+    struct damage_record record = recorded(everything);
+    cr_assert(damage_needs_base(&record, 1, bases[1].pos.index));
+    cr_assert_eq(recorded(everything).version, 1, "the same finding needs no new version");
+    cr_assert_eq(recorded(listing).version, 1);
+    const struct base next = archive_rig_base(&rig, 4 * DAY_MS);
+    cr_assert_not(damage_needs_base(&record, 1, next.pos.index));
+    cr_assert_eq(recorded(listing).version, 1);
+    record = recorded(everything);
+    cr_assert(record.latest.depth == DEPTH_NONE && record.count == 1);
+    damage(base_file_name(&bases[1], 0)); /* flips the bit back */
+    cr_assert_eq(recorded((struct sample){ 7, 6 * DAY_MS }).count, 1, "not in that day's sample");
+    cr_assert_eq(recorded((struct sample){ 7, 11 * DAY_MS }).count, 0);
+}
+
+Test(verify, only_damage_after_the_newest_base_backup_fails_the_latest_state)
+{
+    damage(path_segment(&rig.timeline, 11));
+    struct damage_record record = recorded(everything);
+    cr_assert(record.latest.depth == DEPTH_NONE && record.count == 1);
+    cr_assert(record.ranges[0].first_index == 11 && record.ranges[0].last_index == 15);
+    damage(path_segment(&rig.timeline, 16));
+    cr_assert_neq(recorded(everything).latest.depth, DEPTH_NONE);
+}
+
+Test(verify, a_new_timeline_does_not_resolve_the_damage_of_its_parent)
+{
+    damage(base_file_name(&bases[1], 0));
+    recorded(everything);
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = rig.index });
+    archive_rig_base(&rig, 4 * DAY_MS);
+    cr_assert_neq(recorded(listing).latest.depth, DEPTH_NONE);
+    const struct damage_record record = recorded(everything);
+    cr_assert(record.latest.depth == DEPTH_NONE && record.count == 1);
+}
+
+Test(verify, a_check_does_not_resolve_what_was_found_after_it_began)
+{
+    struct damage_check early;
+    struct damage_record record;
+    damage_check_begin(&early, rig.repository, ARCHIVE_RIG_CLUSTER, 1, 1);
+    damage_examined_latest(&early, 1, DEPTH_REPLAY);
+    damage(base_file_name(&bases[1], 0));
+    recorded(everything);
+    cr_assert_eq(damage_check_end(&early, rig.repository, &record), REPOSITORY_OK);
+    cr_assert(record.latest.depth == DEPTH_CONTENT && record.count == 1);
+}
+
+Test(verify, a_verification_replaces_a_planted_damage_record)
+{
+    static const char *const texts[] = { "junk", "3 1 0 5", "9 1 0 5 1\n",
+                                         "3 1 0 18446744073709551615 1\n4 77 1 2 1\n" };
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        cr_assert_eq(repository_create(rig.repository,
+                                       path_damage(ARCHIVE_RIG_CLUSTER, 10 * (i + 1)).text,
+                                       slice_of_text(texts[i])),
+                     REPOSITORY_OK);
+        cr_assert_neq(recorded(listing).latest.depth, DEPTH_NONE, "%s", texts[i]);
+        const struct damage_record record = recorded(everything);
+        cr_assert(record.latest.depth == DEPTH_NONE && record.count == 0, "%s", texts[i]);
+    }
 }

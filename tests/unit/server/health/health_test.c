@@ -383,8 +383,9 @@ static struct response *add_standby(void)
     set(MEMBERS, "holdfast_standby", 1);
     r->view.is_read_only = true;
     r->view.peer_url = text("https://s1:2380");
-    sources[1] = sources[2] = (struct health_source){ HEALTH_STANDBY_ENDPOINT,
-                                                      slice_of_text("s1:2379"), &r->stats, false };
+    sources[1] = sources[2] =
+        (struct health_source){ HEALTH_STANDBY_ENDPOINT, slice_of_text("s1:2379"), &r->stats, false,
+                                NULL };
     return r;
 }
 
@@ -424,6 +425,12 @@ Test(health, backups_are_judged_by_the_leader)
     expect("backups", HEALTH_WARNING, "outgrown its retention by 8 days");
     set(0, "holdfast_archive_unpruned_seconds", 86400);
     expect("backups", HEALTH_OK, "60 s behind");
+    set(0, "holdfast_archive_damage_age_seconds", 1);
+    expect("backups", HEALTH_WARNING, "the archive is damaged");
+    leader->failed_verification_age_ms = 1;
+    expect("backups", HEALTH_FAILED, "a verification has failed");
+    set(0, "holdfast_archive_damage_age_seconds", 0);
+    leader->failed_verification_age_ms = 0;
     leader->verification_age_ms = 0;
     expect("backups", HEALTH_UNKNOWN, "last verified");
     leader->verification_age_ms = 8 * DAY_MS;
@@ -575,9 +582,14 @@ Test(health, the_latest_contact_with_a_standby_counts)
     expect("standbys", HEALTH_WARNING, "its lag is unknown");
     seen[1].silent_ms = 1;
     expect("standbys", HEALTH_OK, "1 standby is replicating");
-    sources[1] = (struct health_source){ HEALTH_STANDBY_ENDPOINT,
-                                         slice_of_text("https://ann:secret@s2:2379"), NULL, true };
+    sources[1] =
+        (struct health_source){ HEALTH_STANDBY_ENDPOINT,
+                                slice_of_text("https://ann:secret@s2:2379"), NULL, true, NULL };
     expect("standbys", HEALTH_WARNING, "standby s2:2379 did not respond");
+    sources[1].tls_failure =
+        health_tls_failure("ann:secret: TLS handshake: certificate has expired");
+    expect("standbys", HEALTH_WARNING, "s2:2379 has a TLS error: its certificate has expired");
+    cr_assert_null(health_tls_failure("TLS handshake: the server did not respond with TLS"));
     responses[2].listed.peer_urls = &seen[0].peer_url;
     responses[2].listed.n_peer_urls = 1;
     assess();
