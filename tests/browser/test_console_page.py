@@ -370,7 +370,11 @@ def test_standbys_are_shown(tmp_path, page):
             wait_replicating(group.start())
             put(node, b"key", b"value")
             page.open(console(node))
-            page.shows(".others", f"Standby 127.0.0.1:{group.nodes[0].peer_port} streams from n1 and is caught up")
+            page.shows("tr.standby .state", "streams from n1 and is caught up")
+            page.shows("tr.standby .address", f"127.0.0.1:{group.nodes[0].peer_port}")
+            cluster_id = layout.manifests(tmp_path)[0].relative_to(tmp_path).parts[0]
+            page.shows("#cluster", f"Cluster {cluster_id}")
+            assert page.run("document.title") == f"Cluster – {cluster_id} – Holdfast"
             page.open(console(group.nodes[0]))
             page.shows("h1", "Standby: read-only")
             assert texts(page, ".findings .bad") == []
@@ -381,9 +385,9 @@ def test_standbys_are_shown(tmp_path, page):
             page.errors()  # a standby rejects everything but serializable reads
             page.open(console(node))
             group.nodes[0].kill()
-            contains(page, ".others", "ago: it is down or cut off")
+            contains(page, "tr.standby", "ago: it is down or cut off")
             page.shows("h1", "Degraded: a standby needs attention")
-            assert page.run("document.querySelector('.others .dot').className") == "dot warn"
+            assert page.run("document.querySelector('tr.standby .dot').className") == "dot warn"
 
 
 def message(*fields):

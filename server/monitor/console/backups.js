@@ -1,6 +1,6 @@
 // backups.js: the Backups view, which shows the state of the archive and what can be restored from it.
 
-import { cluster, onChange, requestStats } from "./cluster.js";
+import { cluster, onChange, requestStats, statOf } from "./cluster.js";
 import { bytes, h, headRow, number, timestamp, show, span } from "./dom.js";
 
 const LISTING_POLL_MS = 500; // while the member lists the repository
@@ -47,7 +47,8 @@ function timeline(b, view, redraw) {
   const marker = (name, at, title) => at >= since &&
     h("i", { class: `marker ${name}`, title, style: { left: `${Math.min(100, (100 * (at - since)) / (b.at - since))}%` } });
   return h("section", null, h("h2", null, "Recovery window"),
-    h("p", null, "You can restore to any point in time in the solid range. Changes in the hatched range are not archived yet."),
+    h("p", null, b.isDamaged ? "Some points in time in the solid range may be lost." : "You can restore to any point in time in the solid range.",
+      " Changes in the hatched range are not archived yet."),
     h("div", { class: "timeline" },
       part("restorable", b.restorable - since, `Restorable until ${timestamp(b.restorable)}`),
       part("pending", b.at - b.restorable, "Not archived yet"),
@@ -103,18 +104,29 @@ function inventory(view) {
   ];
 }
 
+function damageNote(b) {
+  const [text, alert] = b.failureAge > 0
+    ? ["The latest state may be impossible to restore. The leader takes a new base backup, which must then be verified. ",
+      "HoldfastArchiveVerificationFailed"]
+    : ["The archive is damaged, and some earlier points in time may be lost. ", "HoldfastArchiveDamaged"];
+  return (b.failureAge > 0 || b.isDamaged) &&
+    h("p", { class: "note", role: "alert" }, text, h("a", { href: `#/alarms/${alert}` }, "See the runbook"));
+}
+
 function archived(b, view, redraw) {
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", null, value));
   return [
-    h("h1", { class: b.error ? "bad" : b.restorable ? "good" : "warn" },
-      b.restorable ? `Latest restore point: ${timestamp(b.restorable)}` : "No restore point yet"),
+    b.failureAge > 0 ? h("h1", { class: "bad" }, "The backup has failed verification") :
+      h("h1", { class: b.error ? "bad" : b.restorable && !b.isDamaged ? "good" : "warn" },
+        b.restorable ? `Latest restore point: ${timestamp(b.restorable)}` : "No restore point yet"),
+    damageNote(b),
     b.error && h("p", { class: "note", role: "alert" }, `Repository error: ${b.error}. Retrying. `,
       h("a", { href: "#/alarms/HoldfastArchiveBehind" }, "See the runbook")),
     h("dl", { class: "facts" },
       fact("Archive lag", span(b.behind / 1000)),
       fact("Last base backup", b.baseAge ? ago(b.baseAge) : "none"),
-      fact("Last verified", b.verificationAge ? ago(b.verificationAge) : "unknown")),
-    b.baseAge > 0 && b.restorable > 0 && timeline(b, view, redraw),
+      fact("Last verified", b.failureAge ? `failed ${ago(b.failureAge)}` : b.verificationAge ? ago(b.verificationAge) : "unknown")),
+    b.baseAge > 0 && b.restorable > 0 && !b.failureAge && timeline(b, view, redraw),
     inventory(view),
     h("p", null, "To test a restore into a temporary directory and measure the recovery time, run:"),
     command("holdfastctl backup drill"),
@@ -138,8 +150,9 @@ export function open(root) {
   let isLoading = false;
   const draw = () => {
     const now = sourceMember()?.now;
+    const isDamaged = statOf(sourceMember(), "holdfast_archive_damage_age_seconds") > 0;
     const isKnown = cluster.members.some((m) => m.reachable);
-    show(root, now ? archived({ ...now.backup, at: now.at }, view, draw) : isKnown ? notArchived() : h("h1", null, "Backups"));
+    show(root, now ? archived({ ...now.backup, at: now.at, isDamaged }, view, draw) : isKnown ? notArchived() : h("h1", null, "Backups"));
   };
   const load = async () => {
     const member = sourceMember();

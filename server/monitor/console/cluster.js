@@ -13,6 +13,7 @@ const NO_HISTORY = String(Number.MAX_SAFE_INTEGER); // as after_ms
 const FIRST_BOUND_US = 62.5;
 
 export const cluster = {
+  id: "",       // in hexadecimal, as the tools show it
   members: [],  // see updateMember
   spares: [],   // { name, zone, url }; empty if isRestricted
   headline: { level: "", subject: "Connecting…", text: "" }, // see readVerdict, also for the next three
@@ -80,7 +81,8 @@ function readStats(response) {
 
 function readBackup(b) {
   return { restorable: Number(b.restorable_ms ?? 0), behind: Number(b.behind_ms ?? 0), baseAge: Number(b.base_age_ms ?? 0),
-    verificationAge: Number(b.verification_age_ms ?? 0), error: b.error ?? "" };
+    verificationAge: Number(b.verification_age_ms ?? 0), failureAge: Number(b.failed_verification_age_ms ?? 0),
+    error: b.error ?? "" };
 }
 
 function readSample(s) {
@@ -170,8 +172,6 @@ function updateMember(verdict, state) {
     peerUrl: state.peer_urls?.[0] ?? "",
     votes: Boolean(state.votes),
     autoPromote: Boolean(state.auto_promote),
-    disk: state.disk_us ?? 0,
-    isDiskIdle: Boolean(state.is_disk_idle),
     links: new Map((state.links ?? []).map((l) => [l.to, { rtt: l.rtt_us ?? 0, isBroken: Boolean(l.is_broken) }])),
     degradation: state.degradation ?? "", // "disk", "link" or "reach"
   });
@@ -180,6 +180,7 @@ function updateMember(verdict, state) {
 async function refreshAssessment() {
   const { header, assessment: a } = await call("/v3/holdfast/member/stats", { assesses: true }, PERIOD_MS);
   const { members = [], spares = [] } = a.view.state;
+  cluster.id = BigInt(header.cluster_id ?? 0).toString(16).padStart(16, "0");
   cluster.self = header.member_id;
   cluster.leader = a.leader ?? "0";
   cluster.isRestricted = Boolean(a.view.is_restricted);

@@ -17,6 +17,11 @@ const byId = (id) => document.getElementById(id);
 // ---- views: #/keys/registry/pods ----
 
 let close = () => {};
+let viewTitle = "";
+
+function showTitle() {
+  document.title = [viewTitle, cluster.id, "Holdfast"].filter(Boolean).join(" – ");
+}
 
 function route() {
   if (location.hash !== "" && !location.hash.startsWith("#/")) return;
@@ -32,7 +37,8 @@ function route() {
     else link.removeAttribute("aria-current");
   }
   close = view.open(main, path ?? "");
-  document.title = `${view.title(path ?? "")} – Holdfast`;
+  viewTitle = view.title(path ?? "");
+  showTitle();
 }
 
 // ---- theme: follows the system until the user picks one ----
@@ -88,6 +94,8 @@ function showUser() {
 
 function showBar() {
   const found = findings();
+  show(byId("cluster"), cluster.id && `Cluster ${cluster.id}`);
+  showTitle();
   show(byId("served"), cluster.self === "0" ? "" : `via ${nameOf(cluster.self)}`);
   const link = document.querySelector('#views a[href="#/alarms"]');
   link.dataset.count = found.length || "";

@@ -54,7 +54,19 @@ function memberRow(m) {
     cell("Memory", memory ? bytes(memory) : "–"));
 }
 
-// ---- the witness, spares and standbys: each function returns lines of [level, name, text] ----
+// The members know a standby only by its peer URL and its progress. Its own console has its statistics.
+function standbyRow(s) {
+  const [level, state] = cluster.isStale ? ["quiet", "unknown"] : [s.level, s.text];
+  return h("tr", { "data-key": s.subject, class: "standby" },
+    h("th", { scope: "row" }, h("span", { class: `dot ${level}` }, s.subject.replace(/:\d+$/, ""))),
+    h("td", { "data-label": "Address", class: "address", title: "Peer address" }, s.subject),
+    h("td", { "data-label": "Version" }, "–"),
+    h("td", { "data-label": "Zone" }, "–"),
+    h("td", { "data-label": "Role" }, h("span", null, "standby")),
+    h("td", { "data-label": "State", colspan: 6 }, h("span", { class: `state ${level}` }, state)));
+}
+
+// ---- the witness and spares: each function returns lines of [level, name, text] ----
 
 function witnessLines() {
   const w = cluster.witness;
@@ -67,8 +79,6 @@ function spareLines() {
   return cluster.spares.map((s) => ["good", `Spare ${s.name}`, `is available at ${s.url}${s.zone && ` in zone ${s.zone}`}`]);
 }
 
-const standbyLines = () => cluster.standbys.map((s) => [s.level, `Standby ${s.subject}`, s.text]);
-
 function memberNote() {
   if (cluster.isRestricted) return "Zones, maintenance mode, standbys and the names of spares require the root role.";
   const mayHaveStandbys = !cluster.isStandby && cluster.members.some((m) => m.now?.backup);
@@ -78,17 +88,17 @@ function memberNote() {
 function memberTable() {
   const note = memberNote();
   return h("section", { "aria-labelledby": "members-title" },
-    h("h2", { id: "members-title" }, "Members"),
+    h("h2", { id: "members-title" }, cluster.standbys.length > 0 ? "Members and standbys" : "Members"),
     h("table", { class: "stacks" },
       h("thead", null, headRow(["Member", "Address", "Version", ...cluster.isRestricted ? [] : ["Zone"], "Role", "State"],
         ["Requests/s", "Latency p99", "Fsync p99", "Store", "Memory"])),
-      h("tbody", null, cluster.members.map(memberRow))),
-    !cluster.isStale && h("ul", { class: "others" }, [...witnessLines(), ...spareLines(), ...standbyLines()].map(([level, name, text]) =>
+      h("tbody", null, cluster.members.map(memberRow), cluster.isStandby ? [] : cluster.standbys.map(standbyRow))),
+    !cluster.isStale && h("ul", { class: "others" }, [...witnessLines(), ...spareLines()].map(([level, name, text]) =>
       h("li", null, h("span", { class: `dot ${level}` }, name), h("span", { class: "quiet" }, ` ${text}`)))),
     note && h("p", { class: "quiet" }, note));
 }
 
-// ---- disks and links, as the leader sees them ----
+// ---- links, as the leader sees them ----
 
 const DEGRADATIONS = { disk: "a slow disk", link: "slow or distant links", reach: "a broken link" };
 
@@ -99,20 +109,18 @@ function latencyRow(m) {
     if (link?.isBroken) return cell("bad", "broken");
     return link?.rtt ? cell("", duration(link.rtt)) : cell("quiet", "–");
   };
-  const disk = m.disk ? `${duration(m.disk)}${m.isDiskIdle ? " (idle)" : ""}` : m.isDiskIdle ? "idle" : "–";
   return h("tr", { "data-key": m.id },
     h("th", { scope: "row" }, m.name, m.degradation &&
       h("span", { class: m.degradation === "link" ? "quiet" : "warn" }, ` has ${DEGRADATIONS[m.degradation]}`)),
-    cell(m.degradation === "disk" ? "warn" : "", disk),
     cluster.members.map(linkCell));
 }
 
 function latencyTable() {
   return !cluster.isStale && cluster.members.some((m) => m.links.size > 0) &&
     h("section", { class: "latencies", "aria-labelledby": "latencies-title" },
-      h("h2", { id: "latencies-title" }, "Disks and links (p80, last 3 s)"),
+      h("h2", { id: "latencies-title" }, "Links (p80, last 3 s)"),
       h("table", null,
-        h("thead", null, headRow(["Member"], ["Fsync", ...cluster.members.map((m) => `RTT to ${m.name}`)])),
+        h("thead", null, headRow(["Member"], cluster.members.map((m) => `RTT to ${m.name}`))),
         h("tbody", null, cluster.members.map(latencyRow))));
 }
 
