@@ -182,7 +182,7 @@ def test_a_failed_drill_stands_until_a_drill_passes(saved, backup):
     assert "recoverable to any point" in backup.ctl("backup", "status")
     node.stop()
     for manifest in layout.manifests(backup.root):
-        manifest.write_bytes(manifest.read_bytes()[:-200])
+        manifest.write_bytes(manifest.read_bytes()[:100])
     assert "Unresolved: the latest state failed" in backup.ctl("backup", "drill", check=False)
 
 

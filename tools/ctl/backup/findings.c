@@ -16,8 +16,8 @@ static bool on_base_name(void *index, const struct repository_entry *entry)
     return false;
 }
 
-/* For a current timeline without a readable manifest. The leader may not notice that, since it
- * cannot decrypt one. A foreign signer proves nothing here, as no file has confirmed the keys. */
+/* For a current timeline without a readable manifest. A foreign signer proves nothing here, since
+ * no file has confirmed the keys. */
 static void manifest_check(const struct source *s, const struct timeline_id *id,
                            struct damage_check *check)
 {
@@ -29,9 +29,8 @@ static void manifest_check(const struct source *s, const struct timeline_id *id,
         index > 0 && fetch_base(s->repository, id, index, &base, &why) == FETCH_DAMAGED &&
         !verify_is_inconclusive(why.message) &&
         !strstr(why.message, container_strerror(CONTAINER_E_SIGNER)))
-        damage_found(check,
-                     (struct damage){ DEPTH_CONTENT, timeline_number(id), index + 1, index + 1, 0 },
-                     0);
+        damage_found(
+            check, (struct damage){ DEPTH_NAMES, timeline_number(id), index + 1, index + 1, 0 }, 0);
 }
 
 /* The catalog may be that of an earlier timeline. */
