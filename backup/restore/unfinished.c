@@ -13,11 +13,11 @@
 
 static bool marker_path(const char *member_dir, char ret_path[PATH_MAX])
 {
-    static const char suffix[] = ".restoring";
-    if (switch_next_path(member_dir, ret_path) != 0)
+    char next[PATH_MAX];
+    if (switch_next_path(member_dir, next) != 0)
         return false;
-    size_t size = strlen(ret_path) - strlen(SWITCH_NEXT_SUFFIX);
-    return (size_t)snprintf(ret_path + size, PATH_MAX - size, suffix) < PATH_MAX - size;
+    int size = (int)(strlen(next) - strlen(SWITCH_NEXT_SUFFIX));
+    return snprintf(ret_path, PATH_MAX, "%.*s.restoring", size, next) < PATH_MAX;
 }
 
 bool unfinished_begin(struct unfinished *u, const char *member_dir, struct error *error)

@@ -188,9 +188,7 @@ static int compare_latencies(const void *a, const void *b)
     return NUMBER_ORDER(*(const uint32_t *)a, *(const uint32_t *)b);
 }
 
-/* Returns the median of the recent samples' p99, which neither one spike nor a long healthy past
- * distorts. A member without recent writes is judged by all writes since it started. 0: none. */
-static uint64_t fsync_p99_us(const Holdfastpb__MemberStatsResponse *r)
+uint64_t health_fsync_p99_us(const Holdfastpb__MemberStatsResponse *r)
 {
     uint32_t recent_us[FSYNC_SAMPLES];
     size_t count = 0;
@@ -219,7 +217,7 @@ static void check_disk_latency(const struct check *c)
     for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
         if (!m->report)
             continue;
-        uint64_t us = fsync_p99_us(m->report);
+        uint64_t us = health_fsync_p99_us(m->report);
         worst_us = max_u64(worst_us, us);
         if (us == 0)
             health_note(c, HEALTH_UNKNOWN,

@@ -52,6 +52,10 @@ struct health_following {
 };
 struct health_following health_following(const Holdfastpb__MemberStatsResponse *report);
 
+/* Returns the median of the recent samples' p99, which neither one spike nor a long healthy past
+ * distorts. A member without recent writes is judged by all writes since it started. 0: none. */
+uint64_t health_fsync_p99_us(const Holdfastpb__MemberStatsResponse *r);
+
 uint32_t health_set_of(const struct health *h, const uint64_t *ids, size_t count);
 uint32_t health_in_state(const struct health *h, enum health_state state);
 size_t health_voters_in(const struct health *h, uint32_t set);

@@ -1,5 +1,7 @@
 #include "server/health/message.h"
 
+#include "server/health/internal.h"
+
 /* Storage for all verdicts of a message, whose lists are consecutive parts of `pointers`. */
 struct verdicts {
     Holdfastpb__Verdict *items;
@@ -39,6 +41,7 @@ Holdfastpb__Assessment *health_message(const struct health *h, struct arena *a)
         Holdfastpb__Verdict *v = verdict_add(&all, m->name, m->status, m->label);
         v->id = m->id;
         v->has_report = m->report != NULL;
+        v->fsync_p99_us = m->report ? health_fsync_p99_us(m->report) : 0;
     }
     to->standbys = all.pointers + all.count;
     to->n_standbys = h->standby_count;

@@ -478,6 +478,23 @@ def test_backups_view_shows_the_latest_restore_point(tmp_path, page):
         holdfastctl(node.endpoint, *command[1:], f"--repository=file://{tmp_path}", f"--into={node.endpoint}")
 
 
+def test_backups_view_reports_a_failed_verification(tmp_path, page):
+    repository = f"file://{tmp_path}"
+    with Cluster(1, [*FAST, f"--backup-repository={repository}"]) as cluster:
+        node = cluster.start().nodes[0]
+        wait_until(lambda: layout.manifests(tmp_path), "no base backup")
+        node.stop()
+        layout.row_files(tmp_path)[0].unlink()
+        holdfastctl(node.endpoint, "backup", "check", f"--repository={repository}", check=False)
+        node.start().wait_ready()
+        page.open(console(node, "backups"))
+        page.shows("h1", "The backup has failed verification")
+        page.click(".note a")
+        contains(page, ".finding[open]", "The leader takes a new base backup")
+        page.click("#views a", "Cluster")
+        page.wait_for("""/\\d/.test(document.querySelector('[data-label="Fsync p99"]').innerText)""")
+
+
 def test_backups_view_lists_base_backups_and_restore_points_for_root(tmp_path, page):
     backup = Backup(tmp_path)
     with Cluster(1, [*FAST, f"--backup-repository={backup.url}"]) as cluster:

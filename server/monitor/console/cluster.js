@@ -69,7 +69,6 @@ function readStats(response) {
     version: response.version,
     backup: response.backup && readBackup(response.backup),
     values: new Map((response.stats ?? []).map((f) => [f.name, Number(f.value ?? 0)])),
-    histograms: new Map((response.times ?? []).map((t) => [t.name, readBuckets(t)])),
     methods: new Map((response.methods ?? []).map((m) => [m.path, {
       started: Number(m.started ?? 0), failed: Number(m.failed ?? 0), counts: readBuckets(m.times),
     }])),
@@ -117,14 +116,11 @@ function ratesBetween(now, before) {
     requests += one.rate;
     counts = counts.map((count, i) => count + (took[i] ?? 0));
   }
-  const sync = subtract(now.histograms.get("etcd_disk_wal_fsync_duration_seconds") ?? [],
-    before.histograms.get("etcd_disk_wal_fsync_duration_seconds"));
   return {
     methods,
     requests,
     p50: quantile(counts, 0.5),
     p99: quantile(counts, 0.99),
-    sync: quantile(sync, 0.99),
   };
 }
 
@@ -167,6 +163,7 @@ function updateMember(verdict, state) {
     name: verdict.subject ?? "",
     verdict: readVerdict(verdict),
     hasReport: Boolean(verdict.has_report),
+    fsync: Number(verdict.fsync_p99_us ?? 0),
     zone: state.zone ?? "",
     url: state.client_urls?.[0] ?? "",
     peerUrl: state.peer_urls?.[0] ?? "",

@@ -49,7 +49,7 @@ function memberRow(m) {
     h("td", { "data-label": "State" }, h("span", { class: `state ${level}` }, state)),
     cell("Requests/s", recent ? number(recent.requests) : "–"),
     cell("Latency p99", recent?.p99 ? duration(recent.p99) : "–"),
-    cell("Fsync p99", recent?.sync ? duration(recent.sync) : "–"),
+    cell("Fsync p99", m.reachable && m.fsync ? duration(m.fsync) : "–"),
     cell("Store", storeOf(m)),
     cell("Memory", memory ? bytes(memory) : "–"));
 }

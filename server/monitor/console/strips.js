@@ -13,7 +13,7 @@ const took = (us) => (us > 0 ? duration(us) : "–"); // 0: no data
 const STRIPS = [
   { title: "Requests per second", name: "requests", format: number, axis: short },
   { title: "Latency, p99", name: "p99", format: took, axis: duration },
-  { title: "Journal fsync, p99", name: "sync", format: took, axis: duration },
+  { title: "Journal fsync, p99", name: "sync", format: took, axis: duration, needsCursor: true },
   { title: "Peer round-trip time, p99", name: "rtt", format: took, axis: duration },
   { title: "Store size", name: "store", format: bytes, axis: bytes, isBinary: true },
 ];
@@ -57,7 +57,7 @@ function readings(strip, end) {
     const s = sampleAt(m, view.cursor ?? end);
     return h("div", null,
       h("dt", { class: `series ${colorOf(m.id)}` }, m.name),
-      h("dd", null, s ? strip.format(s[strip.name]) : "–"));
+      h("dd", null, strip.needsCursor && !view.cursor ? "" : s ? strip.format(s[strip.name]) : "–"));
   }));
 }
 

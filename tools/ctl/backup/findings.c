@@ -96,7 +96,7 @@ static const char *command_of(enum damage_depth depth, bool is_latest)
     if (depth == DEPTH_REPLAY)
         return is_latest ? "`backup drill`" : "`backup verify --replay`";
     if (depth == DEPTH_CONTENT)
-        return "`backup verify` with a key that decrypts";
+        return "`backup verify` (if it is encrypted, with the recovery key)";
     return "`backup verify`";
 }
 
@@ -115,11 +115,12 @@ size_t findings_describe(const struct damage_record *record,
         visit(owner, text.message);
     }
     for (const struct damage *d = record->ranges; d < record->ranges + record->count; d++) {
-        error_set(&text,
-                  "damage was found in timeline %" PRIu32 " at %s, between entries %" PRIu64
-                  " and %" PRIu64 "; repair or remove the files, and run %s on that timeline",
-                  d->timeline, time_spec_format(d->found_ms, time), d->first_index, d->last_index,
-                  command_of(d->depth, false));
+        error_set(
+            &text,
+            "timeline %" PRIu32 " was found damaged at %s, in entries %" PRIu64 " to %" PRIu64
+            "; repair or remove the files, and then run %s. An earlier timeline needs --timeline",
+            d->timeline, time_spec_format(d->found_ms, time), d->first_index, d->last_index,
+            command_of(d->depth, false));
         visit(owner, text.message);
     }
     return has_latest + record->count;
