@@ -186,9 +186,7 @@ static int compare_latencies(const void *a, const void *b)
     return NUMBER_ORDER(*(const uint32_t *)a, *(const uint32_t *)b);
 }
 
-/* Returns the median of the recent samples' p99, which neither one spike nor a long healthy past
- * distorts. A member without recent writes is judged by all writes since it started. 0: none. */
-static uint64_t fsync_p99_us(const Holdfastpb__MemberStatsResponse *r)
+uint64_t health_fsync_p99_us(const Holdfastpb__MemberStatsResponse *r)
 {
     uint32_t recent_us[FSYNC_SAMPLES];
     size_t count = 0;
@@ -217,7 +215,7 @@ static void check_disk_latency(const struct check *c)
     for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
         if (!m->report)
             continue;
-        uint64_t us = fsync_p99_us(m->report);
+        uint64_t us = health_fsync_p99_us(m->report);
         worst_us = max_u64(worst_us, us);
         if (us == 0)
             health_note(c, HEALTH_UNKNOWN,
@@ -374,6 +372,16 @@ static void check_archive(const struct check *c, const Holdfastpb__BackupStats *
         health_note(c, HEALTH_WARNING,
                     "The leader's log has the reason (runbook: HoldfastFenceCheckFailing).",
                     "the leader cannot check whether another cluster has superseded this one");
+    if (b->failed_verification_age_ms > 0)
+        health_note(c, HEALTH_FAILED,
+                    "The leader takes a new base backup. `holdfastctl backup status` says how to "
+                    "verify it (runbook: HoldfastArchiveVerificationFailed).",
+                    "a verification has failed: the latest state may be impossible to restore");
+    else if (c->health->leader &&
+             health_is_set(c->health->leader, "holdfast_archive_damage_age_seconds"))
+        health_note(c, HEALTH_WARNING,
+                    "Run `holdfastctl backup status` (runbook: HoldfastArchiveDamaged).",
+                    "the archive is damaged: some earlier points in time may be lost");
     if (b->verification_age_ms > HEALTH_VERIFICATION_AGE_MS_MAX)
         health_note(c, HEALTH_WARNING,
                     "Run `holdfastctl backup verify` (runbook: HoldfastArchiveUnverified).",

@@ -42,6 +42,10 @@ bool health_has_other_keys(const struct check *c, const struct health_member *m)
 void health_note(const struct check *c, enum health_status status, const char *fix,
                  const char *format, ...) PRINTF_FORMAT(4, 5);
 extern const char HEALTH_FIX_QUORUM_FIRST[];
+#define HEALTH_FIX_TLS                                                                           \
+    "Check its certificate, and your --cacert, --cert and --key. `holdfastctl endpoint status` " \
+    "has "                                                                                       \
+    "the full error."
 
 /* Whether the response has a view, and comes from a member rather than a standby or fork. */
 bool health_is_member(const Holdfastpb__MemberStatsResponse *response);
@@ -57,6 +61,10 @@ struct health_following {
     uint64_t term;
 };
 struct health_following health_following(const Holdfastpb__MemberStatsResponse *report);
+
+/* Returns the median of the recent samples' p99, which neither one spike nor a long healthy past
+ * distorts. A member without recent writes is judged by all writes since it started. 0: none. */
+uint64_t health_fsync_p99_us(const Holdfastpb__MemberStatsResponse *r);
 
 uint32_t health_set_of(const struct health *h, const uint64_t *ids, size_t count);
 uint32_t health_in_state(const struct health *h, enum health_state state);

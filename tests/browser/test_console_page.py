@@ -370,7 +370,11 @@ def test_standbys_are_shown(tmp_path, page):
             wait_replicating(group.start())
             put(node, b"key", b"value")
             page.open(console(node))
-            page.shows(".others", f"Standby 127.0.0.1:{group.nodes[0].peer_port} streams from n1 and is caught up")
+            page.shows("tr.standby .state", "streams from n1 and is caught up")
+            page.shows("tr.standby .address", f"127.0.0.1:{group.nodes[0].peer_port}")
+            cluster_id = layout.manifests(tmp_path)[0].relative_to(tmp_path).parts[0]
+            page.shows("#cluster", f"Cluster {cluster_id}")
+            assert page.run("document.title") == f"Cluster – {cluster_id} – Holdfast"
             page.shows(".recovery [data-key='the region'] .dot", "yes")
             page.open(console(group.nodes[0]))
             page.shows("h1", "Standby: read-only")
@@ -382,9 +386,9 @@ def test_standbys_are_shown(tmp_path, page):
             page.errors()  # a standby rejects everything but serializable reads
             page.open(console(node))
             group.nodes[0].kill()
-            contains(page, ".others", "ago: it is down or cut off")
+            contains(page, "tr.standby", "ago: it is down or cut off")
             page.shows("h1", "Degraded: a standby needs attention")
-            assert page.run("document.querySelector('.others .dot').className") == "dot warn"
+            assert page.run("document.querySelector('tr.standby .dot').className") == "dot warn"
 
 
 def message(*fields):
@@ -473,6 +477,23 @@ def test_backups_view_shows_the_latest_restore_point(tmp_path, page):
         page.press(Keys.HOME)
         command = shlex.split(page.text("section pre").replace("PREFIX", "key"))
         holdfastctl(node.endpoint, *command[1:], f"--repository=file://{tmp_path}", f"--into={node.endpoint}")
+
+
+def test_backups_view_reports_a_failed_verification(tmp_path, page):
+    repository = f"file://{tmp_path}"
+    with Cluster(1, [*FAST, f"--backup-repository={repository}"]) as cluster:
+        node = cluster.start().nodes[0]
+        wait_until(lambda: layout.manifests(tmp_path), "no base backup")
+        node.stop()
+        layout.row_files(tmp_path)[0].unlink()
+        holdfastctl(node.endpoint, "backup", "check", f"--repository={repository}", check=False)
+        node.start().wait_ready()
+        page.open(console(node, "backups"))
+        page.shows("h1", "The backup has failed verification")
+        page.click(".note a")
+        contains(page, ".finding[open]", "The leader takes a new base backup")
+        page.click("#views a", "Cluster")
+        page.wait_for("""/\\d/.test(document.querySelector('[data-label="Fsync p99"]').innerText)""")
 
 
 def test_backups_view_lists_base_backups_and_restore_points_for_root(tmp_path, page):
