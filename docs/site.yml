@@ -56,7 +56,7 @@ nav:
       - Recover from a full quota: docs/how-to/free-space.md
       - Recover from quorum loss: docs/how-to/recover-from-quorum-loss.md
       - Backups: docs/backup.md
-      - Incident detection: docs/incidents.md
+      - Bulk changes and alerts: docs/incidents.md
       - Test and prune the backup: docs/how-to/verify-backups.md
       - Automatic restore: docs/automatic-restore.md
       - Undo an incident: docs/how-to/undo-an-incident.md

@@ -84,7 +84,7 @@ struct node_options node_settings_of(const struct daemon_options *d)
         .has_source = o->standby_of[0] != '\0',
         .has_backup_keys = o->backup_keys[0] != '\0',
         .replace_after_ms = o->replace_after_ms,
-        .incident_exclude = o->incident_exclude,
+        .alert_prefixes = o->incident_alert_prefixes,
         .scrub_interval_ms = o->scrub_interval_ms,
         .learners_max = (uint32_t)o->max_learners,
         .on_fatal = d->on_fatal,

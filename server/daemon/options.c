@@ -15,6 +15,7 @@
 #include "rpc/wire/addr.h"
 #include "server/auth/password.h"
 #include "server/daemon/options_internal.h"
+#include "server/incident/alert.h"
 #include "storage/disk/layout.h"
 
 enum { DERIVED_DEFAULT_BYTES = PATH_MAX, BCRYPT_COST_DEFAULT = 10 };
@@ -439,6 +440,9 @@ static bool check(struct options *o, struct error *error)
     static const char *const formats[] = { "", "json", "console", NULL };
     if (o->name[0] == '\0')
         return error_set(error, "--name must not be empty");
+    if (!alerts_init(&(struct alerts){ 0 }, o->incident_alert_prefixes))
+        return error_set(error, "--incident-alert-prefixes takes at most %d prefixes of %d bytes",
+                         INCIDENT_SCOPES - 1, INCIDENT_PREFIX_BYTES_MAX);
     if (o->election_timeout_ms < 5 * o->heartbeat_interval_ms)
         return error_set(error, "--election-timeout must be at least 5 times --heartbeat-interval");
     if (o->max_open_calls > 0 && o->max_open_calls < OPEN_CALLS_MIN)

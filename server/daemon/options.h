@@ -79,7 +79,7 @@ struct options {
     const char *control_socket; /* default: control.sock in member_dir */
     const char *cors;
     const char *host_whitelist;
-    const char *incident_exclude;
+    const char *incident_alert_prefixes;
     const char *initial_advertise_peer_urls; /* as given: a list */
     const char *initial_cluster;
     const char *initial_cluster_state; /* "new", "existing" or "primary" */

@@ -139,8 +139,8 @@ static const struct flag *const flags[] = {
         .tag = OPTIONS_NUMERIC_TEXT),
     OPTION(compaction_mode, "auto-compaction-mode", FLAG_TEXT, "periodic",
            "unit of --auto-compaction-retention: periodic (time) or revision"),
-    OPTION(incident_exclude, "incident-exclude", FLAG_TEXT, "",
-           "comma-separated key prefixes whose changes never count as an incident"),
+    OPTION(incident_alert_prefixes, "incident-alert-prefixes", FLAG_TEXT, "",
+           "up to 8 comma-separated prefixes; alert if one loses a quarter of its keys"),
     OPTION(
         compaction_retention_text, "auto-compaction-retention", FLAG_TEXT, "0",
         "history to retain, as a duration (8h; a bare number is hours) or revisions; 0 keeps all",

@@ -1,573 +1,403 @@
 #include "server/incident/burst.h"
 
+#include <math.h>
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/number.h"
 
 enum {
-    KEYS_MIN = 20,
-    LOST_PERCENT_MIN = 30,
-    RESUMED_KEYS_MIN = 3, /* fewer, after a pause, are taken for ordinary changes */
-    DOMINANT_PERCENT = 90,
-    GAP_MS_MIN = 2000,
-    GAP_PACES = 4,
-    REPORT_AFTER_MS = 10000, /* a burst that lasts this long is reported before it ends */
-    COUNT_STEPS = 200000,
-    COUNT_STEPS_MIN = 100,
-    SEARCH_STEPS = 5 * COUNT_STEPS,
-    UNCOUNTED_KEYS_MIN = 10000,
+    WAYS = 4,
+    PEERS_MAX = 16,
+    QUIET_MS_MIN = 3000,
+    QUIET_MS_MAX = 60000,
+    REPEAT_MS = 15000,       /* runs that follow each other this closely are one incident */
+    REPORT_AFTER_MS = 10000, /* a burst that lasts this long is listed before it ends */
 };
 
-/* The losses [begin, end) of the window or of the selection. */
-struct span {
-    size_t begin, end;
-};
+/* In doublings of the gap. A change of pace by less than 2.4 times is ignored, and it takes at
+ * least eight requests to establish one. */
+#define PACE_SLACK     1.25
+#define PACE_STEP_MAX  3.25
+#define PACE_THRESHOLD 16.0
 
-struct burst {
-    struct extent extent;
-    uint64_t keys;
-    uint64_t old_keys; /* those that were written before it began */
-    uint64_t bulk_keys;
-    uint64_t cosine_sum;
-    uint64_t seen_ms;
-};
-
-static bool is_under(const struct loss *l, struct slice prefix)
+static uint64_t elapsed(uint64_t from_ms, uint64_t to_ms)
 {
-    return slice_has_prefix(extent_prefix(&l->extent), prefix);
+    return to_ms - min_u64(from_ms, to_ms);
 }
 
-static uint64_t gap_ms(const struct extent *earlier, const struct extent *later)
+static uint64_t changes_of(const uint64_t counts[INCIDENT_COUNTS])
 {
-    return later->first_ms - min_u64(earlier->last_ms, later->first_ms);
+    return counts[INCIDENT_DELETIONS] + counts[INCIDENT_OVERWRITES];
 }
 
-static bool is_large_share(uint64_t lost, uint64_t total)
+static void counts_subtract(uint64_t from[INCIDENT_COUNTS], const uint64_t counts[INCIDENT_COUNTS])
 {
-    return 100 * lost >= LOST_PERCENT_MIN * total;
+    for (size_t n = 0; n < INCIDENT_COUNTS; n++)
+        from[n] -= min_u64(from[n], counts[n]);
 }
 
-static bool keys_count(struct burst_search *s, struct slice prefix, int64_t revision,
-                       uint64_t *ret_count)
+static bool is_large(const struct tally *t)
 {
-    uint8_t end[INCIDENT_PREFIX_BYTES_MAX];
-    size_t size = prefix.size;
-    slice_copy(end, prefix);
-    while (size > 0 && ++end[size - 1] == 0)
-        size--;
-    const struct kv_range range = {
-        .start = prefix,
-        .end = slice_of(end, size),
-        .end_is_open = size == 0,
-        .revision = revision > s->read.compact_revision ? revision : s->read.compact_revision,
-    };
-    uint64_t steps = min_u64(s->steps_left, COUNT_STEPS);
-    struct kv_counting counting = { .steps_left = steps };
-    bool is_known = false;
-    if (steps < COUNT_STEPS_MIN)
-        return false;
-    enum kv_err err = kv_view_count(s->read.view, &range, &counting, ret_count, &is_known);
-    s->steps_left -= max_u64(steps - counting.steps_left, COUNT_STEPS_MIN);
-    return err == KV_OK && is_known;
+    return t->counts[INCIDENT_KEYS] >= BURST_KEYS_MIN;
 }
 
-/* ---- the selection ---- */
+/* ---- from bursts to incidents ---- */
 
-static int by_revision(const void *a, const void *b)
+static struct extent extent_of(const struct stream *s, const struct tally *t)
 {
-    const struct loss *x = *(struct loss *const *)a, *y = *(struct loss *const *)b;
-    if (x->extent.first_revision != y->extent.first_revision)
-        return x->extent.first_revision < y->extent.first_revision ? -1 : 1;
-    return (x > y) - (x < y);
+    struct extent e = s->place;
+    e.first_revision = t->first_revision;
+    e.last_revision = t->last_revision;
+    e.first_ms = t->first_ms;
+    e.last_ms = t->last_ms;
+    return e;
 }
 
-/* Selects the unclaimed losses within the scope's prefix, except those of other users. */
-static void select_in(struct burst_search *s, struct span part, const struct extent *scope,
-                      enum loss_grade grade_max)
+/* Leaves out the stragglers of a burst that seems to be over. */
+static const struct tally *tally_shown(const struct stream *s)
 {
-    s->count = 0;
-    for (struct loss *l = s->window->losses + part.begin; l < s->window->losses + part.end; l++)
-        if (l->grade <= grade_max && !l->is_claimed && is_under(l, extent_prefix(scope)) &&
-            (!scope->user[0] || !l->extent.user[0] || strcmp(scope->user, l->extent.user) == 0))
-            s->selected[s->count++] = l;
-    qsort(s->selected, s->count, sizeof(struct loss *), by_revision);
+    bool is_over = s->evidence > 0 && is_large(&s->head) &&
+                   elapsed(s->head.last_ms, s->burst.last_ms) > s->head.quiet_ms;
+    return is_over ? &s->head : &s->burst;
 }
 
-static void select_span(struct burst_search *s, struct span span)
+/* Returns the burst's incident, or NULL if it does not deserve one. */
+static struct incident *record(struct bursts *b, struct stream *s, const struct tally *t)
 {
-    s->count = span.end - span.begin;
-    memmove(s->selected, s->selected + span.begin, s->count * sizeof(struct loss *));
-}
-
-static struct span span_during(const struct burst_search *s, const struct extent *e)
-{
-    struct span span = { 0, s->count };
-    while (span.begin < span.end &&
-           s->selected[span.begin]->extent.first_revision < e->first_revision)
-        span.begin++;
-    while (span.end > span.begin &&
-           s->selected[span.end - 1]->extent.first_revision > e->last_revision)
-        span.end--;
-    return span;
-}
-
-/* The span must not be empty. */
-static struct burst burst_of(const struct burst_search *s, struct span span)
-{
-    struct burst b = { .extent = s->selected[span.begin]->extent };
-    for (size_t i = span.begin; i < span.end; i++) {
-        const struct loss *l = s->selected[i];
-        extent_include(&b.extent, &l->extent);
-        b.keys += l->keys;
-        b.old_keys += l->born_revision < b.extent.first_revision ? l->keys : 0;
-        b.bulk_keys += l->is_bulk ? l->keys : 0;
-        b.cosine_sum += l->cosine_permille * l->keys;
-        b.seen_ms = max_u64(b.seen_ms, l->seen_ms);
+    struct incident *i = list_incident(&b->list, s->id);
+    if (s->role != STREAM_MAJOR || !is_large(t)) {
+        if (i && !(i->flags & INCIDENT_ALERT))
+            list_remove_incident(&b->list, i); /* a subdirectory has taken its changes */
+        return NULL;
     }
-    return b;
-}
-
-static struct burst burst_selected(const struct burst_search *s)
-{
-    return burst_of(s, (struct span){ 0, s->count });
-}
-
-/* ---- when a burst begins and ends ---- */
-
-static uint64_t gap_before(const struct burst_search *s, size_t i)
-{
-    return gap_ms(&s->selected[i - 1]->extent, &s->selected[i]->extent);
-}
-
-/* Returns the median time between two selected keys, rounded up to a power of two. */
-static uint64_t pace_ms(const struct burst_search *s)
-{
-    uint64_t pace = TRAIL_STAMP_MS;
-    for (; GAP_PACES * pace < BURST_RESUME_MS; pace *= 2) {
-        uint64_t keys = 0, slower = 0;
-        for (size_t i = 0; i < s->count; i++) {
-            keys += s->selected[i]->keys;
-            slower += i > 0 && gap_before(s, i) > pace;
-        }
-        if (2 * slower <= keys)
-            break;
-    }
-    return pace;
-}
-
-static uint64_t pause_ms(const struct burst_search *s)
-{
-    return max_u64(GAP_MS_MIN, GAP_PACES * pace_ms(s));
-}
-
-/* Returns the run of losses without a pause that includes the i-th. */
-static struct span run_around(const struct burst_search *s, size_t i, uint64_t pause)
-{
-    struct span run = { i, i + 1 };
-    while (run.begin > 0 && gap_before(s, run.begin) <= pause)
-        run.begin--;
-    while (run.end < s->count && gap_before(s, run.end) <= pause)
-        run.end++;
-    return run;
-}
-
-static struct span run_largest_recent(const struct burst_search *s)
-{
-    struct span largest = { 0, 0 };
-    uint64_t keys = 0, pause = pause_ms(s);
-    for (struct span run = { 0, 0 }; run.end < s->count;) {
-        run = run_around(s, run.end, pause);
-        struct burst b = burst_of(s, run);
-        if (b.keys > keys && s->now_ms - b.seen_ms < BURST_RECENT_MS) {
-            largest = run;
-            keys = b.keys;
-        }
-    }
-    return largest;
-}
-
-/* Adds the neighbouring runs of a job that pauses and resumes. */
-static struct span runs_join(const struct burst_search *s, struct span span)
-{
-    uint64_t pause = pause_ms(s);
-    for (struct span run = span; run.begin > 0;) {
-        run = run_around(s, run.begin - 1, pause);
-        struct burst b = burst_of(s, run);
-        if (b.keys >= RESUMED_KEYS_MIN &&
-            gap_ms(&b.extent, &s->selected[span.begin]->extent) <= BURST_RESUME_MS)
-            span.begin = run.begin;
-    }
-    for (struct span run = span; run.end < s->count;) {
-        run = run_around(s, run.end, pause);
-        struct burst b = burst_of(s, run);
-        if (b.keys >= RESUMED_KEYS_MIN &&
-            gap_ms(&s->selected[span.end - 1]->extent, &b.extent) <= BURST_RESUME_MS)
-            span.end = run.end;
-    }
-    return span;
-}
-
-static bool is_adjoining(const struct loss *l, const struct burst *b, uint64_t gap, uint64_t pace)
-{
-    return l->born_revision < b->extent.first_revision && gap <= 2 * pace &&
-           (l->is_bulk || b->bulk_keys < b->keys);
-}
-
-/* Adds the routine losses within the burst, and those at its ends that keep its pace. */
-static void select_routine(struct burst_search *s, struct span part, const struct burst *b)
-{
-    uint64_t pace = pace_ms(s);
-    select_in(s, part, &b->extent, LOSS_ROUTINE);
-    struct span span = span_during(s, &b->extent);
-    for (size_t i = 0; i < KEYS_MIN; i++) { /* steady churn would adjoin forever */
-        if (span.begin > 0 &&
-            is_adjoining(s->selected[span.begin - 1], b, gap_before(s, span.begin), pace))
-            span.begin--;
-        if (span.end < s->count &&
-            is_adjoining(s->selected[span.end], b, gap_before(s, span.end), pace))
-            span.end++;
-    }
-    select_span(s, span);
-}
-
-/* ---- where it is ---- */
-
-static struct slice group_of(const struct loss *l, const struct extent *parent)
-{
-    return parent ? directory_child(extent_prefix(&l->extent), parent->prefix_bytes)
-                  : slice_of_text(l->extent.user);
-}
-
-/* Groups the selection by child of `parent`, or by user if that is NULL. Returns the group with the
- * majority of the keys if there is one (Boyer and Moore's vote), and else any. */
-static struct slice group_largest(const struct burst_search *s, const struct extent *parent,
-                                  uint64_t *ret_keys)
-{
-    struct slice leader = { 0 };
-    int64_t lead = 0;
-    for (size_t i = 0; i < s->count; i++) {
-        struct slice group = group_of(s->selected[i], parent);
-        lead += (slice_equal(group, leader) ? 1 : -1) * (int64_t)s->selected[i]->keys;
-        if (lead < 0) {
-            leader = group;
-            lead = -lead;
-        }
-    }
-    *ret_keys = 0;
-    for (size_t i = 0; i < s->count; i++)
-        if (slice_equal(group_of(s->selected[i], parent), leader))
-            *ret_keys += s->selected[i]->keys;
-    return leader;
-}
-
-static void select_dominant_user(struct burst_search *s)
-{
-    uint64_t keys;
-    size_t kept = 0;
-    struct slice user = group_largest(s, NULL, &keys);
-    if (user.size == 0 || 100 * keys < DOMINANT_PERCENT * burst_selected(s).keys)
-        return;
-    for (size_t i = 0; i < s->count; i++)
-        if (!s->selected[i]->extent.user[0] || slice_is_text(user, s->selected[i]->extent.user))
-            s->selected[kept++] = s->selected[i];
-    s->count = kept;
-}
-
-/* Whether the losses outside `child` are ordinary changes that merely coincide with the burst: they
- * share no revision with it, and have not depleted the rest of its prefix. */
-static bool rest_is_unrelated(struct burst_search *s, const struct burst *b, struct slice child,
-                              uint64_t rest_keys)
-{
-    uint64_t all, inside, all_before, inside_before;
-    struct slice prefix = extent_prefix(&b->extent);
-    for (size_t i = 1; i < s->count; i++)
-        if (s->selected[i - 1]->extent.first_revision == s->selected[i]->extent.first_revision &&
-            is_under(s->selected[i - 1], child) != is_under(s->selected[i], child))
-            return false;
-    if (prefix.size <= 1 && rest_keys < KEYS_MIN / 2 &&
-        100 * (b->keys - rest_keys) >= DOMINANT_PERCENT * b->keys)
-        return true; /* too little to implicate every application */
-    if (!keys_count(s, prefix, s->read.revision, &all) ||
-        !keys_count(s, child, s->read.revision, &inside))
-        return false;
-    if (s->kind == INCIDENT_OVERWRITES)
-        return !is_large_share(rest_keys, all - inside);
-    return !is_large_share(rest_keys, all - inside + rest_keys) ||
-           (keys_count(s, prefix, b->extent.first_revision - 1, &all_before) &&
-            keys_count(s, child, b->extent.first_revision - 1, &inside_before) &&
-            2 * (all - inside) + rest_keys > 2 * (all_before - inside_before));
-}
-
-static void select_narrowest(struct burst_search *s)
-{
-    select_dominant_user(s);
-    for (;;) {
-        uint64_t keys;
-        size_t kept = 0;
-        struct burst b = burst_selected(s);
-        struct slice child = group_largest(s, &b.extent, &keys);
-        if (2 * keys <= b.keys || !rest_is_unrelated(s, &b, child, b.keys - keys))
-            return;
-        for (size_t i = 0; i < s->count; i++)
-            if (is_under(s->selected[i], child))
-                s->selected[kept++] = s->selected[i];
-        if (kept == s->count)
-            return;
-        s->count = kept;
-    }
-}
-
-/* If one request did nearly everything, single changes before and after it are someone else's. */
-static void select_single_request(struct burst_search *s)
-{
-    struct burst all = burst_selected(s);
-    struct span span = { 0, s->count };
-    if (100 * all.bulk_keys < DOMINANT_PERCENT * all.keys)
-        return;
-    while (!s->selected[span.begin]->is_bulk)
-        span.begin++;
-    while (!s->selected[span.end - 1]->is_bulk)
-        span.end--;
-    struct extent bulk = burst_of(s, span).extent;
-    if (bulk.first_revision == bulk.last_revision && bulk.prefix_bytes == all.extent.prefix_bytes)
-        select_span(s, span);
-}
-
-/* Whether the burst has left the subdirectory of this loss nearly intact. */
-static bool is_bystander(struct burst_search *s, const struct extent *burst, const struct loss *l)
-{
-    uint64_t before, after, lost = 0;
-    struct slice child = group_of(l, burst);
-    if (child.size == burst->prefix_bytes || !keys_count(s, child, s->read.revision, &after))
-        return false;
-    for (size_t i = 0; i < s->count; i++)
-        lost += is_under(s->selected[i], child) ? s->selected[i]->keys : 0;
-    if (s->kind == INCIDENT_DELETIONS && keys_count(s, child, burst->first_revision - 1, &before))
-        lost = min_u64(lost, before - min_u64(after, before));
-    return !is_large_share(2 * lost, after);
-}
-
-/* A wide prefix has ordinary losses too, which must not prolong the burst. Drops those at either
- * end that are bystanders and out of step with it. */
-static void select_without_bystanders(struct burst_search *s)
-{
-    struct extent burst = burst_selected(s).extent;
-    struct span span = { 0, s->count };
-    uint64_t pace = pace_ms(s);
-    for (size_t i = 1; i < s->count / 2 && is_bystander(s, &burst, s->selected[i - 1]); i++)
-        if (gap_before(s, i) > 2 * pace)
-            span.begin = i;
-    for (size_t i = s->count - 1; i > s->count / 2 && is_bystander(s, &burst, s->selected[i]); i--)
-        if (gap_before(s, i) > 2 * pace)
-            span.end = i;
-    select_span(s, span);
-}
-
-/* ---- whether it is an incident ---- */
-
-static bool is_ongoing(const struct burst_search *s, const struct burst *b)
-{
-    return s->now_ms - b->seen_ms < max_u64(BURST_QUIET_MS, 2 * pace_ms(s));
-}
-
-/* Deleted keys that were replaced by others, as in a rollout, are no incident. */
-static bool is_incident(struct burst_search *s, const struct burst *b, uint32_t *ret_jaccard)
-{
-    uint64_t before, after, lost = b->old_keys;
-    struct slice prefix = extent_prefix(&b->extent);
-    *ret_jaccard = 1000;
-    if (lost < KEYS_MIN)
-        return false;
-    /* Counting passes over tombstones, so the largest deletions exhaust its steps. */
-    if (!keys_count(s, prefix, s->read.revision, &after)) {
-        if (lost < UNCOUNTED_KEYS_MIN)
-            return false;
-        after = 0;
-    }
-    if (!is_large_share(lost, after))
-        return false;
-    if (s->kind == INCIDENT_OVERWRITES)
-        return true;
-    if (!keys_count(s, prefix, b->extent.first_revision - 1, &before)) {
-        if (lost < UNCOUNTED_KEYS_MIN && b->bulk_keys < KEYS_MIN)
-            return false;
-        before = after + lost;
-    }
-    *ret_jaccard =
-        (uint32_t)(1000 * min_u64(before - min_u64(lost, before), after) / (after + lost));
-    return is_large_share(lost, before) && after + lost / 2 <= before;
-}
-
-/* ---- the list ---- */
-
-static void list_remove_at(struct incidents *list, struct incident *i)
-{
-    memmove(i, i + 1, (size_t)(list->items + --list->count - i) * sizeof *i);
-}
-
-static struct incident *list_append(struct incidents *list, const struct extent *e)
-{
-    if (list->count == INCIDENTS_MAX) {
-        struct incident *oldest = list->items;
-        for (struct incident *i = list->items; i < list->items + list->count; i++)
-            if (i->extent.last_revision < oldest->extent.last_revision)
-                oldest = i;
-        list->evicted_revision = oldest->extent.last_revision;
-        list_remove_at(list, oldest);
-    }
-    list->items[list->count] = (struct incident){
-        .id = ++list->last_id, .extent = *e, .jaccard_permille = 1000, .cosine_permille = 1000
-    };
-    return &list->items[list->count++];
-}
-
-static bool is_same_incident(const struct incident *i, const struct extent *e)
-{
-    struct slice a = extent_prefix(&i->extent), b = extent_prefix(e);
-    return !(i->flags & INCIDENT_RESOLVED) && (slice_has_prefix(a, b) || slice_has_prefix(b, a)) &&
-           i->extent.first_revision <= e->last_revision &&
-           e->first_revision <= i->extent.last_revision;
-}
-
-/* Returns the incident that a burst belongs to, or NULL. Several are merged into the oldest. */
-static struct incident *list_find(struct incidents *list, const struct extent *e)
-{
-    struct incident *found = NULL;
-    for (struct incident *i = list->items; i < list->items + list->count;) {
-        if (!is_same_incident(i, e)) {
-            i++;
-        } else if (!found) {
-            found = i++;
-        } else {
-            extent_include(&found->extent, &i->extent);
-            found->keys += i->keys;
-            found->flags |= i->flags;
-            list_remove_at(list, i);
-        }
-    }
-    return found;
-}
-
-/* Adds the selection to the incident. */
-static void incident_extend(struct burst_search *s, struct incident *i)
-{
-    struct burst b = burst_selected(s);
-    uint64_t keys = i->keys;
-    for (size_t n = 0; n < s->count; n++)
-        if (!(i->flags & s->kind) || !extent_covers(&i->extent, &s->selected[n]->extent))
-            keys += s->selected[n]->keys;
-    if (s->kind == INCIDENT_OVERWRITES && keys > i->keys)
-        i->cosine_permille = (uint32_t)(b.cosine_sum / b.keys);
-    if (is_ongoing(s, &b))
-        i->flags |= INCIDENT_ONGOING;
-    i->keys = max_u64(keys, b.keys);
-    i->flags |= s->kind;
-    extent_include(&i->extent, &b.extent);
-}
-
-/* Records and claims the selection if it is an incident. */
-static bool selection_judge(struct burst_search *s, struct span part)
-{
-    uint32_t jaccard;
-    select_single_request(s);
-    struct burst b = burst_selected(s);
-    if (!is_incident(s, &b, &jaccard))
-        return false;
-    select_without_bystanders(s);
-    b = burst_selected(s);
-    bool is_due = !is_ongoing(s, &b) || b.extent.last_ms >= b.extent.first_ms + REPORT_AFTER_MS;
-    select_routine(s, part, &b);
-    for (size_t n = 0; n < s->count; n++)
-        s->selected[n]->is_claimed = true;
-    struct incident *i = list_find(s->list, &b.extent);
-    if (!i && is_due && b.extent.last_revision > s->list->evicted_revision)
-        i = list_append(s->list, &b.extent);
     if (!i)
-        return true;
-    if (jaccard < i->jaccard_permille && (!(i->flags & s->kind) || is_ongoing(s, &b)))
-        i->jaccard_permille = jaccard;
-    incident_extend(s, i);
-    return true;
+        i = list_add_incident(&b->list, t->last_ms);
+    if (i->extent.last_revision != t->last_revision)
+        i->jaccard_permille = INCIDENT_UNSCORED;
+    s->id = i->id;
+    i->extent = extent_of(s, t);
+    memcpy(i->counts, t->counts, sizeof i->counts);
+    return i;
 }
 
-/* Follows an incident whose beginning is not in the window, as after a restart. */
-static void incident_continue(struct burst_search *s, struct incident *i)
+static bool is_owned(const struct bursts *b, const struct incident *i)
 {
-    size_t kept = 0;
-    for (size_t n = 0; n < s->window->count; n++)
-        if (s->window->losses[n].extent.first_revision <= i->extent.first_revision)
-            return;
-    select_in(s, (struct span){ 0, s->window->count }, &i->extent, LOSS_SUSPECT);
-    for (size_t n = 0; n < s->count; n++)
-        if (s->selected[n]->born_revision < i->extent.first_revision)
-            s->selected[kept++] = s->selected[n];
-    s->count = kept;
-    if (kept == 0 || gap_ms(&i->extent, &s->selected[0]->extent) > BURST_RESUME_MS)
-        return;
-    select_span(s, runs_join(s, run_around(s, 0, pause_ms(s))));
-    select_without_bystanders(s);
-    if (burst_selected(s).keys >= RESUMED_KEYS_MIN &&
-        !is_bystander(s, &i->extent, s->selected[s->count / 2]))
-        incident_extend(s, i);
+    for (const struct stream *s = b->streams; s < b->streams + BURST_STREAMS; s++)
+        if (s->role == STREAM_MAJOR && s->id == i->id)
+            return true;
+    return false;
 }
 
-/* ---- the search ---- */
-
-/* The prefix is chosen before other runs are joined, so that two accidents in different places stay
- * apart. If that yields nothing, the runs may be the small batches of one job. */
-static bool largest_judge(struct burst_search *s, struct span part, const struct extent *scope)
+/* A job repeats itself in one directory, or covers related ones, in turn or all at once. */
+static bool is_same_job(const struct extent *x, const struct extent *y, uint32_t flags)
 {
-    select_in(s, part, scope, LOSS_SUSPECT);
-    struct span run = run_largest_recent(s);
-    if (run.end == 0 || burst_of(s, runs_join(s, run)).keys < KEYS_MIN)
+    const struct extent *early = x->first_revision <= y->first_revision ? x : y;
+    const struct extent *late = early == x ? y : x;
+    uint64_t pause_ms = elapsed(early->last_ms, late->first_ms);
+    if ((flags & (INCIDENT_RESOLVED | INCIDENT_CUT)) || strcmp(x->user, y->user) != 0 ||
+        elapsed(early->first_ms, late->last_ms) > BURST_LOSSES_MS)
         return false;
-    select_span(s, run);
-    select_narrowest(s);
-    struct extent core = burst_selected(s).extent;
-    select_in(s, part, &core, LOSS_SUSPECT);
-    select_span(s, runs_join(s, span_during(s, &core)));
-    if (selection_judge(s, part))
-        return true;
-    select_in(s, part, scope, LOSS_SUSPECT);
-    struct span joined = runs_join(s, run);
-    if (joined.end - joined.begin == run.end - run.begin)
+    if (slice_equal(extent_prefix(x), extent_prefix(y)))
+        return pause_ms <= REPEAT_MS;
+    if ((flags & INCIDENT_REPEATED) ||
+        directory_common(extent_prefix(x), extent_prefix(y)).size == 0)
         return false;
-    select_span(s, joined);
-    select_narrowest(s);
-    return selection_judge(s, part);
+    return early->last_revision < late->first_revision
+               ? pause_ms <= QUIET_MS_MIN
+               : elapsed(early->first_ms, late->first_ms) <=
+                     max_u64(QUIET_MS_MIN, elapsed(late->first_ms, late->last_ms) / 8);
 }
 
-/* Parents go first, so that a burst is one incident and not one for each subdirectory. Every level
- * of the recursion has a longer prefix. */
-static void directory_search(struct burst_search *s, struct span part, size_t prefix_bytes)
+/* Returns another incident of the same job whose own bursts have ended, or NULL. */
+static struct incident *partner_find(struct bursts *b, const struct incident *of)
 {
-    static const struct extent everything;
-    const struct loss *losses = s->window->losses;
-    struct slice common = directory_common(extent_prefix(&losses[part.begin].extent),
-                                           extent_prefix(&losses[part.end - 1].extent));
-    prefix_bytes = (size_t)max_u64(prefix_bytes, common.size);
-    for (size_t i = 0; i < INCIDENTS_MAX; i++)
-        if (!largest_judge(s, part, &everything))
-            break;
-    for (struct span child = { part.begin, part.begin }; child.end < part.end;) {
-        child.begin = child.end++;
-        struct slice name =
-            directory_child(extent_prefix(&losses[child.begin].extent), prefix_bytes);
-        if (name.size == prefix_bytes)
-            continue;
-        while (child.end < part.end && is_under(&losses[child.end], name))
-            child.end++;
-        directory_search(s, child, name.size);
+    for (struct incident *i = b->list.items; i < b->list.items + b->list.count; i++)
+        if (i != of && is_same_job(&i->extent, &of->extent, i->flags | of->flags) &&
+            !is_owned(b, i))
+            return i;
+    return NULL;
+}
+
+/* Returns the joined incident, which keeps the lower ID. */
+static struct incident *join(struct incidents *list, struct incident *x, struct incident *y)
+{
+    struct incident *kept = x < y ? x : y, *other = x < y ? y : x;
+    struct extent *e = &kept->extent;
+    const struct extent *o = &other->extent;
+    if (elapsed(min_u64(e->last_ms, o->last_ms), max_u64(e->first_ms, o->first_ms)) > QUIET_MS_MIN)
+        kept->flags |= INCIDENT_REPEATED;
+    e->prefix_bytes = (uint8_t)directory_common(extent_prefix(e), extent_prefix(o)).size;
+    if (o->first_revision < e->first_revision)
+        e->first_revision = o->first_revision;
+    if (o->last_revision > e->last_revision)
+        e->last_revision = o->last_revision;
+    e->first_ms = min_u64(e->first_ms, o->first_ms);
+    e->last_ms = max_u64(e->last_ms, o->last_ms);
+    for (size_t n = 0; n < INCIDENT_COUNTS; n++)
+        kept->counts[n] += other->counts[n];
+    kept->flags |= other->flags;
+    kept->jaccard_permille = INCIDENT_UNSCORED;
+    list_remove_incident(list, other);
+    return kept;
+}
+
+static void stream_end(struct bursts *b, struct stream *s)
+{
+    uint64_t last_id = b->list.last_id;
+    struct incident *i = record(b, s, tally_shown(s)), *partner;
+    s->role = STREAM_FREE;
+    b->live--;
+    while (i && (partner = partner_find(b, i))) {
+        i = join(&b->list, i, partner);
+        b->list.last_id = last_id; /* nobody has seen a newer ID */
     }
 }
 
-void burst_search(struct burst_search *s)
+/* Ends the burst after `head`, and begins another with the rest. */
+static void stream_cut(struct bursts *b, struct stream *s)
 {
-    s->steps_left = SEARCH_STEPS;
-    window_prepare(s->window, s->list, s->now_ms);
-    for (struct incident *i = s->list->items; i < s->list->items + s->list->count; i++)
-        if ((i->flags & s->kind) && !(i->flags & INCIDENT_RESOLVED))
-            incident_continue(s, i);
-    if (s->window->count > 0)
-        directory_search(s, (struct span){ 0, s->window->count }, 0);
+    struct incident *i = record(b, s, &s->head);
+    if (i)
+        i->flags |= INCIDENT_CUT;
+    counts_subtract(s->burst.counts, s->head.counts);
+    for (size_t n = 0; n < INCIDENT_COUNTS; n++)
+        s->burst.counts[n] += s->tail_counts[n];
+    s->burst.requests -= min_u64(s->burst.requests, s->head.requests);
+    s->burst.first_revision = s->tail_revision;
+    s->burst.first_ms = s->tail_ms;
+    if (s->evidence <= 0)
+        s->burst.quiet_ms = QUIET_MS_MIN;
+    s->previous = s->burst;
+    s->pace = s->tail_pace;
+    memset(s->seen, 0, sizeof s->seen);
+    s->evidence = 0;
+    s->id = 0;
+}
+
+/* ---- streams ---- */
+
+static bool has_ended(const struct stream *s, uint64_t wall_ms)
+{
+    return elapsed(s->burst.last_ms, wall_ms) >
+           (is_large(&s->burst) ? s->burst.quiet_ms : QUIET_MS_MAX);
+}
+
+/* Returns the stream of the request under one of its directories, or else a slot to replace. */
+static struct stream *slot_find(struct bursts *b, const struct incident *request,
+                                struct slice directory, uint64_t *ret_hash)
+{
+    bool deletes = request->counts[INCIDENT_DELETIONS] > 0;
+    *ret_hash = checksum(directory, checksum(slice_of_text(request->extent.user), deletes));
+    struct stream *set = &b->streams[*ret_hash % (BURST_STREAMS / WAYS) * WAYS], *smallest = set;
+    for (struct stream *s = set; s < set + WAYS; s++) {
+        if (s->role != STREAM_FREE && s->hash == *ret_hash)
+            return s;
+        if (s->role < smallest->role ||
+            (s->role == smallest->role && s->burst.requests < smallest->burst.requests))
+            smallest = s;
+    }
+    return smallest;
+}
+
+static struct stream *stream_get(struct bursts *b, const struct incident *request,
+                                 struct slice directory)
+{
+    uint64_t hash;
+    const struct extent *e = &request->extent;
+    struct stream *s = slot_find(b, request, directory, &hash);
+    if (s->role != STREAM_FREE && (s->hash != hash || has_ended(s, e->first_ms)))
+        stream_end(b, s);
+    if (s->role == STREAM_FREE) {
+        *s = (struct stream){ .hash = hash,
+                              .role = STREAM_SMALL,
+                              .deletes = request->counts[INCIDENT_DELETIONS] > 0,
+                              .place = *e,
+                              .burst = { .first_revision = e->first_revision,
+                                         .first_ms = e->first_ms,
+                                         .quiet_ms = QUIET_MS_MIN } };
+        s->place.prefix_bytes = (uint8_t)directory.size;
+        b->live++;
+    }
+    return s;
+}
+
+static void tail_begin(struct stream *s, const struct tally *head, int64_t revision, uint64_t ms)
+{
+    s->head = *head;
+    s->tail_revision = revision;
+    s->tail_ms = ms;
+    s->tail_pace = (struct pace){ 0, 0 };
+    memset(s->tail_counts, 0, sizeof s->tail_counts);
+    s->evidence = 0;
+}
+
+/* Weighs the gap before a request. A faster stretch begins with the request before a short gap. */
+static void pace_observe(struct stream *s, const struct incident *request)
+{
+    const struct tally *t = &s->burst;
+    uint64_t gap_ms = elapsed(t->last_ms, request->extent.first_ms);
+    double gap = log2((double)(gap_ms + TRAIL_STAMP_MS));
+    if (s->evidence == 0)
+        s->usual_gap = s->pace.gaps > 0 ? s->pace.sum / s->pace.gaps : gap;
+    double step = fmax(-PACE_STEP_MAX, fmin(gap - s->usual_gap, PACE_STEP_MAX));
+    if (changes_of(request->counts) * BURST_KEYS_MIN * t->requests <= changes_of(t->counts))
+        step = PACE_STEP_MAX; /* a small request after large ones */
+    if (step > PACE_SLACK && s->evidence <= 0)
+        tail_begin(s, t, request->extent.first_revision, request->extent.first_ms);
+    else if (step < -PACE_SLACK && s->evidence >= 0)
+        tail_begin(s, &s->previous, t->last_revision, t->last_ms);
+    if (s->evidence > 0 || step > PACE_SLACK)
+        s->evidence = fmax(0, s->evidence + step - PACE_SLACK);
+    else
+        s->evidence = fmin(0, s->evidence + step + PACE_SLACK);
+    s->pace = (struct pace){ s->pace.sum + gap, s->pace.gaps + 1 };
+    s->tail_pace = (struct pace){ s->tail_pace.sum + gap, s->tail_pace.gaps + 1 };
+    s->burst.quiet_ms = max_u64(t->quiet_ms, min_u64(2 * gap_ms, QUIET_MS_MAX));
+}
+
+static void stream_add(struct bursts *b, struct stream *s, const struct incident *request,
+                       const struct victims *v)
+{
+    struct tally *t = &s->burst;
+    uint64_t changes = changes_of(request->counts);
+    bool is_outsized =
+        changes >= BURST_KEYS_MIN && changes * t->requests > 4 * changes_of(t->counts);
+    if (is_outsized || (request->counts[INCIDENT_LOST] > 0 &&
+                        elapsed(t->first_ms, request->extent.first_ms) > BURST_LOSSES_MS)) {
+        tail_begin(s, t, request->extent.first_revision, request->extent.first_ms);
+        stream_cut(b, s);
+    } else if (t->requests > 0) {
+        pace_observe(s, request);
+    }
+    s->previous = *t;
+    /* A value that is newer than the burst may be another client's. */
+    uint64_t *seen = &s->seen[v->hash % BURST_SEEN_BITS / 64], bit = UINT64_C(1) << v->hash % 64;
+    int64_t oldest = *seen & bit ? v->written : v->created;
+    *seen |= bit;
+    for (size_t n = 0; n < INCIDENT_COUNTS; n++) {
+        bool counts_repeats = n != INCIDENT_KEYS && n < INCIDENT_LOST;
+        if (counts_repeats || oldest < t->first_revision)
+            t->counts[n] += request->counts[n];
+        else if (oldest < s->tail_revision)
+            s->tail_counts[n] += request->counts[n];
+    }
+    t->requests++;
+    t->last_revision = request->extent.last_revision;
+    t->last_ms = max_u64(request->extent.last_ms, t->first_ms);
+    if (s->evidence >= PACE_THRESHOLD && !is_large(&s->head))
+        s->evidence = 0; /* it has merely begun in a hurry */
+    if (fabs(s->evidence) >= PACE_THRESHOLD)
+        stream_cut(b, s);
+}
+
+/* Counts the user's major streams in other directories that began at about the same time. */
+static uint32_t peers_count(const struct bursts *b, const struct stream *of)
+{
+    uint32_t count = 0;
+    uint64_t margin_ms = elapsed(of->burst.first_ms, of->burst.last_ms) + QUIET_MS_MIN;
+    for (const struct stream *s = b->streams; s < b->streams + BURST_STREAMS; s++)
+        count += s->role == STREAM_MAJOR && s->deletes == of->deletes &&
+                 elapsed(s->burst.first_ms, of->burst.first_ms) <= margin_ms &&
+                 strcmp(s->place.user, of->place.user) == 0 &&
+                 !slice_has_prefix(extent_prefix(&s->place), extent_prefix(&of->place));
+    return count;
+}
+
+/* Takes the earlier changes of a new major stream back from the directories above it. */
+static void stream_promote(struct bursts *b, struct stream *major, const struct incident *request)
+{
+    major->role = STREAM_MAJOR;
+    for (struct slice directory = extent_prefix(&major->place); directory.size > 0;) {
+        uint64_t hash;
+        directory = directory_parent(directory);
+        struct stream *s = slot_find(b, request, directory, &hash);
+        if (s->role == STREAM_FREE || s->hash != hash)
+            continue;
+        bool is_last = s->role == STREAM_MAJOR;
+        counts_subtract(s->burst.counts, major->previous.counts);
+        s->burst.requests -= min_u64(s->burst.requests, major->previous.requests);
+        s->previous = s->burst;
+        s->evidence = 0;
+        if (s->burst.requests == 0)
+            stream_end(b, s);
+        if (is_last)
+            return;
+    }
+}
+
+void bursts_add(struct bursts *b, const struct incident *request, const struct victims *v)
+{
+    for (struct slice at = extent_prefix(&request->extent);; at = directory_parent(at)) {
+        struct stream *s = stream_get(b, request, at);
+        stream_add(b, s, request, v);
+        if (s->role == STREAM_SMALL && changes_of(s->burst.counts) >= BURST_KEYS_MIN) {
+            if (peers_count(b, s) < PEERS_MAX)
+                stream_promote(b, s, request);
+            else
+                s->role = STREAM_MINOR;
+        }
+        if (s->role == STREAM_MAJOR || at.size == 0)
+            return;
+    }
+}
+
+void bursts_init(struct bursts *b, const struct incidents *list)
+{
+    b->list = *list;
+    for (const struct incident *i = list->items; i < list->items + list->count; i++) {
+        if (!(i->flags & INCIDENT_ONGOING))
+            continue;
+        struct stream *s = stream_get(b, i, extent_prefix(&i->extent));
+        uint64_t changes = max_u64(changes_of(i->counts), 1);
+        uint64_t gap_ms = elapsed(i->extent.first_ms, i->extent.last_ms) / changes;
+        s->role = STREAM_MAJOR;
+        s->id = i->id;
+        s->burst.last_revision = i->extent.last_revision;
+        s->burst.last_ms = i->extent.last_ms;
+        s->burst.quiet_ms = min_u64(REPEAT_MS + 4 * gap_ms, QUIET_MS_MAX);
+        s->burst.requests = changes;
+        memcpy(s->burst.counts, i->counts, sizeof i->counts);
+        s->previous = s->burst;
+        s->pace = (struct pace){ log2((double)(gap_ms + TRAIL_STAMP_MS)), 1 };
+    }
+}
+
+static int by_last_revision(const void *a, const void *b)
+{
+    const struct stream *x = *(struct stream *const *)a, *y = *(struct stream *const *)b;
+    int order = NUMBER_ORDER(x->burst.last_revision, y->burst.last_revision);
+    return order != 0 ? order : NUMBER_ORDER(x, y);
+}
+
+/* Until a burst is listed, an incident that it is going to join is ongoing in its place. */
+static void stream_report(struct bursts *b, struct stream *s)
+{
+    struct incident *i = NULL;
+    if (s->id != 0 || elapsed(s->burst.first_ms, s->burst.last_ms) >= REPORT_AFTER_MS)
+        i = record(b, s, tally_shown(s));
+    else if (is_large(&s->burst))
+        i = partner_find(b, &(struct incident){ .extent = extent_of(s, &s->burst) });
+    if (i && !(i->flags & INCIDENT_RESOLVED))
+        i->flags |= INCIDENT_ONGOING;
+}
+
+void bursts_settle(struct bursts *b, uint64_t wall_ms)
+{
+    size_t count = 0;
+    for (struct stream *s = b->streams; s < b->streams + BURST_STREAMS; s++)
+        if (s->role != STREAM_FREE && has_ended(s, wall_ms))
+            b->ended[count++] = s;
+    qsort(b->ended, count, sizeof(struct stream *), by_last_revision);
+    for (size_t n = 0; n < count; n++)
+        stream_end(b, b->ended[n]);
+    for (struct incident *i = b->list.items; i < b->list.items + b->list.count; i++) {
+        i->flags &= ~(uint32_t)INCIDENT_ONGOING;
+        if ((i->flags & INCIDENT_REPEATED) && !(i->flags & INCIDENT_RESOLVED) &&
+            elapsed(i->extent.last_ms, wall_ms) <= REPEAT_MS)
+            i->flags |= INCIDENT_ONGOING;
+    }
+    for (struct stream *s = b->streams; s < b->streams + BURST_STREAMS; s++)
+        if (s->role == STREAM_MAJOR)
+            stream_report(b, s);
 }

@@ -1,35 +1,89 @@
-/* burst.h: finds the bursts in a window of losses, and records those that are incidents.
+/* burst.h: divides the requests that delete or overwrite keys into bursts, and lists the large
+ * ones.
  *
- * Each search starts from scratch and merges what it finds into the list, so repeating it changes
- * nothing. docs/incidents.md states the rules and their measured results.
+ * A stream is what one user deletes, or overwrites, under one directory. A request counts towards
+ * its own directory and each one above it, up to the deepest that has many changes of its own. A
+ * burst is a stretch of a stream with one pace: it ends at a pause, or where a CUSUM test (Page,
+ * 1954) finds that the pace has changed. Steady traffic is therefore one endless burst, and it is
+ * not even listed if it only changes a few keys, or keys that it has created.
  *
- * Thread:   one at a time; reads the store, so not the event loop.
- * Bounds:   a fixed number of steps for counting keys.
- * Errors:   none. A burst whose prefix cannot be counted is an incident only if it is huge. */
+ * Owner:    the detector.
+ * Thread:   one at a time.
+ * Bounds:   BURST_STREAMS streams. A new one replaces a small one, whose changes still count
+ *           towards the directories above it. Nothing here fails. */
 #ifndef SERVER_INCIDENT_BURST_H
 #define SERVER_INCIDENT_BURST_H
 
-#include "server/incident/window.h"
-#include "state/keyspace/keyspace.h"
+#include "server/incident/list.h"
 
 enum {
-    BURST_QUIET_MS = 3000,   /* a fast burst is over after this long */
-    BURST_RECENT_MS = 30000, /* a search ignores bursts that were last seen before this */
-    BURST_RESUME_MS = 60000, /* a job that pauses for longer starts another burst */
+    BURST_KEYS_MIN = 20,
+    BURST_STREAMS = 2048,
+    BURST_SEEN_BITS = 1024,
+    BURST_LOSSES_MS = 3600 * 1000, /* an incident's losses happen this soon after it begins */
 };
 
-struct burst_search {
-    struct window *window;
-    enum incident_flag kind;
-    struct keyspace_read read; /* the window has the losses up to its revision */
-    uint64_t now_ms;
-    struct incidents *list; /* updated; INCIDENT_ONGOING is set but never cleared */
-    /* Internal. */
-    uint64_t steps_left;
-    size_t count;
-    struct loss *selected[WINDOW_LOSSES_MAX]; /* in revision order */
+/* What a request has changed, which tells new work from repetition. */
+struct victims {
+    int64_t created, written; /* the oldest key, and the oldest value that was overwritten */
+    uint64_t hash;            /* of the first key */
 };
 
-void burst_search(struct burst_search *s);
+/* A stretch of a stream. */
+struct tally {
+    int64_t first_revision, last_revision;
+    uint64_t first_ms, last_ms;
+    uint64_t quiet_ms; /* a longer pause ends it */
+    uint64_t requests;
+    uint64_t counts[INCIDENT_COUNTS];
+};
+
+/* The mean logarithm of the gaps between requests, which a few pauses hardly affect. */
+struct pace {
+    double sum, gaps;
+};
+
+enum stream_role {
+    STREAM_FREE,
+    STREAM_SMALL, /* its requests also count towards the directory above */
+    STREAM_MINOR, /* likewise, for good: it is one of many that a job changes at once */
+    STREAM_MAJOR,
+};
+
+struct stream {
+    uint64_t hash;
+    enum stream_role role;
+    bool deletes;
+    uint64_t id;         /* of the current burst's incident; 0: none yet */
+    struct extent place; /* only the prefix and the user */
+    struct tally burst;
+    struct tally previous; /* the burst without its last request */
+    struct pace pace;
+    double usual_gap;
+    uint64_t seen[BURST_SEEN_BITS / 64]; /* a Bloom filter of the burst's keys */
+    /* Unless it is 0, the pace may have fallen (> 0) or risen (< 0) after `head`. */
+    double evidence;
+    struct tally head;
+    int64_t tail_revision;
+    uint64_t tail_ms;
+    struct pace tail_pace;
+    uint64_t tail_counts[INCIDENT_COUNTS]; /* repeated changes, unless the burst ends at `head` */
+};
+
+struct bursts {
+    struct incidents list; /* the draft */
+    uint32_t live;         /* streams */
+    struct stream streams[BURST_STREAMS];
+    struct stream *ended[BURST_STREAMS];
+};
+
+/* `b` must be zeroed. Continues the incidents that are ongoing. */
+void bursts_init(struct bursts *b, const struct incidents *list);
+
+/* Adds one revision, in order. */
+void bursts_add(struct bursts *b, const struct incident *request, const struct victims *victims);
+
+/* Brings the list up to date, given that all requests until then have been added. */
+void bursts_settle(struct bursts *b, uint64_t wall_ms);
 
 #endif

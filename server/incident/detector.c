@@ -2,164 +2,152 @@
 
 #include <stdlib.h>
 
+#include "base/checksum.h"
+#include "base/number.h"
+#include "server/incident/alert.h"
 #include "server/incident/burst.h"
 #include "server/incident/similarity.h"
 #include "storage/kv/changes.h"
 
 enum {
+    REPLAY_MS = 10 * 60 * 1000,
     BACKLOG_REVISIONS_MAX = 200000,
     STEP_COST = 1 << 17, /* in changes passed over; some tens of milliseconds */
     LOOKUP_COST = 16,
     BYTES_PER_COST = 256,
     ARENA_BYTES_MAX = 64 << 20,
-    REWRITTEN_COSINE_MAX = 700,
-    /* Beyond so many deletions in a revision, one lookup stands for a stride of them. */
-    EXACT_DELETIONS = 4096,
-    DELETION_STRIDE = 64,
+    SAMPLERS = 256,
+    EXACT_CHANGES = 32,
+    SAMPLE_PERIOD = 31, /* a prime, so that clients that take turns are all sampled */
+    EXACT_LOOKUPS = 2048,
+    PROPOSAL_INTERVAL_MS = 10000,
+    PROPOSAL_CREDIT_MS = 30 * PROPOSAL_INTERVAL_MS,
 };
 
-/* The progress of reading either deletions or overwrites. */
-struct track {
-    enum incident_flag kind;
-    struct kv_revision next;
-    bool is_reading; /* in this step */
-    bool is_behind;  /* the last step ran out before the newest revision */
-    uint64_t search_until_ms;
-    struct kv_changes changes;
-    struct window window;
-};
-
-struct sample {
-    struct kv_changes changes;
-    uint32_t sub;
+/* What the last lookup in a directory has found, which stands for the changes until the next. */
+struct sampler {
+    uint64_t hash;
+    uint32_t changes;
+    bool counts;  /* the key existed, and had no lease */
+    bool is_lost; /* it was long-lived, and is deleted or destroyed */
+    int64_t created, written;
+    uint32_t cosine_permille;
 };
 
 struct detector {
-    const char *excluded;
-    int64_t sampled_revision;
-    bool has_bad_sample;
-    uint64_t overwrites_until_ms; /* all of them are read until then */
+    struct kv_revision next; /* 0: not started */
+    int64_t inherited;       /* the last revision that an earlier leader has listed */
+    bool has_work;
+    uint64_t proposals_paid_ms; /* the proposals so far have used up the time until then */
+    /* The revision that is being read. */
+    struct incident request;
+    struct victims victims;
+    int64_t horizon;
     /* The current step. */
-    struct detector_time time;
+    uint64_t wall_ms;
     struct keyspace_read read;
+    struct kv_changes changes;
     struct arena arena;
-    uint64_t cost;
+    uint64_t cost, lookups;
     struct detector_result result;
-    size_t sample_count, stamp_count;
-    struct incidents list;
-    uint8_t rows[2][INCIDENTS_ROW_BYTES_MAX];
-    struct sample samples[TRAIL_SAMPLES + 1];
+    size_t stamp, stamp_count;
+    struct sampler samplers[2][SAMPLERS]; /* for overwrites and for deletions */
+    struct incidents replicated;
+    uint8_t row[INCIDENTS_ROW_BYTES_MAX];
+    struct trail_clock clock;
     struct trail_stamp stamps[TRAIL_STAMPS];
-    struct burst_search search;
-    struct track deletions, overwrites;
+    struct alerts alerts;
+    struct bursts bursts;
 };
 
-struct detector *detector_new(const char *excluded)
+struct detector *detector_new(const char *alert_prefixes)
 {
     struct detector *d = calloc(1, sizeof *d);
     if (!d)
         return NULL;
-    d->excluded = excluded;
-    d->deletions.kind = INCIDENT_DELETIONS;
-    d->overwrites.kind = INCIDENT_OVERWRITES;
+    bool is_valid = alerts_init(&d->alerts, alert_prefixes);
+    ASSERT(is_valid);
     return d;
 }
 
 void detector_free(struct detector *d)
 {
+    if (d)
+        alerts_done(&d->alerts);
     free(d);
 }
 
 /* ---- on the loop ---- */
 
-static void track_skip_to(struct track *t, int64_t revision)
+static void skip_to(struct detector *d, int64_t revision)
 {
-    if (revision > t->next.main)
-        t->next = (struct kv_revision){ .main = revision };
+    if (revision > d->next.main)
+        d->next = (struct kv_revision){ .main = revision };
 }
 
-static void track_begin(struct detector *d, struct track *t, const struct trail *trail)
+static void start(struct detector *d, const struct incidents *list, const struct keyspace *ks)
 {
-    int64_t last = d->read.revision;
+    const struct trail *trail = keyspace_trail(ks);
+    int64_t last = keyspace_gapless(ks)->revision;
     int64_t first =
-        trail_revision_since(trail, d->time.wall_ms > WINDOW_MS ? d->time.wall_ms - WINDOW_MS : 0);
-    if (!t->is_behind)
-        track_skip_to(t, first <= last ? first : last + 1);
-    int64_t wanted = t->next.main;
-    track_skip_to(t, d->read.compact_revision + 1);
-    track_skip_to(t, last - BACKLOG_REVISIONS_MAX);
-    if (t->is_behind)
-        d->result.skipped_revisions += (uint64_t)(t->next.main - wanted);
-    t->is_behind = false;
-    t->is_reading = t->next.main <= last;
-    if (!t->is_reading)
-        return;
-    kv_changes_begin(&t->changes, d->read.view, t->next.main, last);
-    t->changes.at.sub = t->next.sub;
-    t->changes.defers_values = true;
+        trail_revision_after(&trail->clock, d->wall_ms - min_u64(REPLAY_MS, d->wall_ms));
+    if (d->next.main != 0)
+        memset(&d->bursts, 0, sizeof d->bursts);
+    bursts_init(&d->bursts, list);
+    d->request = (struct incident){ 0 };
+    d->next = (struct kv_revision){ .main = first <= last ? first : last + 1 };
+    skip_to(d, trail->stamps[trail->stamp_count % TRAIL_STAMPS].revision); /* the oldest, or 0 */
+    skip_to(d, keyspace_state(ks)->compact_revision + 1);
+    skip_to(d, last - BACKLOG_REVISIONS_MAX);
+    for (const struct incident *i = list->items; i < list->items + list->count; i++)
+        if (i->extent.last_revision > d->inherited)
+            d->inherited = i->extent.last_revision;
+    d->has_work = list->count > 0;
 }
 
-static void sample_add(struct detector *d, struct kv_revision at)
+/* An incident that has grown since the operator saw it ended stays open. */
+static void resolutions_import(struct detector *d, const struct incidents *list)
 {
-    if (at.main <= d->sampled_revision || at.main <= d->read.compact_revision ||
-        at.main > d->read.revision)
-        return;
-    struct sample *s = &d->samples[d->sample_count++];
-    kv_changes_begin(&s->changes, d->read.view, at.main, at.main);
-    s->changes.at.sub = s->sub = at.sub;
-    s->changes.defers_values = true;
-}
-
-static void reading_begin(struct detector *d, const struct trail *trail)
-{
-    int64_t first = INT64_MAX;
-    d->sample_count = 0;
-    if (d->deletions.is_reading)
-        track_begin(d, &d->deletions, trail);
-    if (d->overwrites.is_reading) {
-        track_begin(d, &d->overwrites, trail);
-        first = d->overwrites.next.main;
-    } else {
-        sample_add(d, trail->last_overwrite);
-        for (size_t i = 0; i < TRAIL_SAMPLES && i < trail->sample_count; i++)
-            sample_add(d, trail->samples[i]);
+    for (const struct incident *i = list->items; i < list->items + list->count; i++) {
+        struct incident *own = list_incident(&d->bursts.list, i->id);
+        if (!(i->flags & INCIDENT_RESOLVED) || !own || (own->flags & INCIDENT_RESOLVED))
+            continue;
+        if ((own->flags & INCIDENT_ONGOING) || own->extent.last_revision <= i->extent.last_revision)
+            own->flags |= INCIDENT_RESOLVED;
+        alerts_invalidate(&d->alerts);
     }
-    if (d->deletions.is_reading && d->deletions.next.main < first)
-        first = d->deletions.next.main;
-    d->stamp_count = trail_copy(trail, first, d->stamps);
-    d->sampled_revision = d->read.revision;
-    d->has_bad_sample = false;
+    d->bursts.list.version = list->version;
 }
 
-bool detector_begin(struct detector *d, const struct machine *m, struct detector_time time)
+bool detector_begin(struct detector *d, const struct machine *m, uint64_t wall_ms)
 {
     const struct keyspace *ks = machine_keyspace(m);
     const struct trail *trail = keyspace_trail(ks);
     const struct incidents *list = machine_incidents(m);
-    int64_t revision = keyspace_gapless(ks)->revision;
-    bool is_due = time.now_ms < d->deletions.search_until_ms ||
-                  time.now_ms < d->overwrites.search_until_ms ||
-                  trail->last_overwrite.main > d->sampled_revision;
-    bool wants_overwrites = d->has_bad_sample || time.now_ms < d->overwrites_until_ms;
-    for (const struct incident *i = list->items; i < list->items + list->count; i++) {
-        is_due |= (i->flags & INCIDENT_ONGOING) != 0;
-        wants_overwrites |= (i->flags & INCIDENT_OVERWRITES) && !(i->flags & INCIDENT_RESOLVED) &&
-                            time.wall_ms < i->extent.last_ms + BURST_RESUME_MS;
-    }
-    d->overwrites.is_reading = d->overwrites.is_behind || wants_overwrites;
-    d->deletions.is_reading =
-        d->deletions.is_behind ||
-        (trail->last_deletion > 0 && trail->last_deletion >= d->deletions.next.main);
-    if (!d->deletions.is_reading)
-        track_skip_to(&d->deletions, revision + 1);
-    if (!(is_due || d->deletions.is_reading || d->overwrites.is_reading) ||
+    int64_t last = keyspace_gapless(ks)->revision;
+    d->wall_ms = wall_ms;
+    /* The previous leader's last list may be applied after the first step. */
+    if (d->next.main == 0 || list->last_id > d->bursts.list.last_id)
+        start(d, list, ks);
+    if (trail->last_revision < d->next.main)
+        skip_to(d, last + 1);
+    if (!(d->has_work || d->next.main <= last) ||
         keyspace_read_begin(ks, NULL, &d->read) != KEYSPACE_READ_OK)
         return false;
-    d->read.revision = revision;
-    d->time = time;
-    d->list = *list;
-    d->result = (struct detector_result){ .has_more = false };
-    reading_begin(d, trail);
+    int64_t wanted = d->next.main;
+    skip_to(d, d->read.compact_revision + 1);
+    skip_to(d, last - BACKLOG_REVISIONS_MAX);
+    d->result = (struct detector_result){ .skipped_revisions = (uint64_t)(d->next.main - wanted) };
+    d->read.revision = last;
+    d->replicated = *list;
+    d->clock = trail->clock;
+    d->stamp = 0;
+    d->stamp_count = trail_copy(trail, d->next.main, d->stamps);
+    if (d->next.main <= last) {
+        kv_changes_begin(&d->changes, d->read.view, d->next.main, last);
+        d->changes.at.sub = d->next.sub;
+        d->changes.defers_values = true;
+    }
     return true;
 }
 
@@ -171,188 +159,177 @@ struct detector_result detector_end(struct detector *d)
 
 /* ---- in the job ---- */
 
-static bool is_excluded(const struct detector *d, struct slice key)
+static bool is_listed(const struct detector *d, const struct incident *request)
 {
-    for (const char *at = d->excluded; *at != '\0'; at += *at == ',') {
-        struct slice prefix = slice_of(at, strcspn(at, ","));
-        if (prefix.size > 0 && slice_has_prefix(key, prefix))
+    const struct incidents *list = &d->replicated;
+    const struct extent *e = &request->extent;
+    size_t kind =
+        request->counts[INCIDENT_DELETIONS] > 0 ? INCIDENT_DELETIONS : INCIDENT_OVERWRITES;
+    if (e->first_revision > d->inherited)
+        return false;
+    for (const struct incident *i = list->items; i < list->items + list->count; i++)
+        if (i->extent.first_revision <= e->first_revision &&
+            e->first_revision <= i->extent.last_revision && i->counts[kind] > 0 &&
+            (!e->user[0] || strcmp(e->user, i->extent.user) == 0) &&
+            slice_has_prefix(extent_prefix(e), extent_prefix(&i->extent)))
             return true;
-        at += prefix.size;
-    }
     return false;
 }
 
-/* Finds what a change has replaced, unless that was leased. */
-static bool previous_get(struct detector *d, const struct kv_record *change,
-                         struct kv_record *ret_old)
+static void request_end(struct detector *d)
 {
-    bool found;
-    d->cost += LOOKUP_COST;
-    return kv_view_get(d->read.view, change->key, change->mod.main - 1, !change->tombstone,
-                       &d->arena, ret_old, &found) == KV_OK &&
-           found && ret_old->lease == 0;
+    if (d->request.counts[INCIDENT_KEYS] > 0 && !is_listed(d, &d->request))
+        bursts_add(&d->bursts, &d->request, &d->victims);
+    memset(d->request.counts, 0, sizeof d->request.counts);
 }
 
-/* Loads both values if the change is an overwrite that counts. */
-static bool overwrite_load(struct detector *d, struct kv_changes *changes, struct kv_record *change,
-                           struct kv_record *ret_old)
+/* A revision that is older than all stamps has no user, and the time of the oldest. */
+static void request_begin(struct detector *d, int64_t revision)
 {
-    if (change->version < 2 || change->lease != 0 || is_excluded(d, change->key) ||
-        !previous_get(d, change, ret_old))
-        return false;
-    d->cost += ((uint64_t)change->value_bytes + ret_old->value_bytes) / BYTES_PER_COST;
-    return kv_changes_load(changes, &d->arena, change) == KV_OK;
-}
-
-static bool sample_is_bad(struct detector *d, struct sample *s)
-{
-    struct kv_record change, old;
-    bool found;
-    do {
-        arena_reset(&d->arena);
-        if (d->cost++ >= STEP_COST ||
-            kv_changes_next(&s->changes, &d->arena, &change, &found) != KV_OK || !found)
-            return false;
-    } while (change.mod.sub < s->sub);
-    return overwrite_load(d, &s->changes, &change, &old) &&
-           similarity_is_destroyed(old.value, change.value);
-}
-
-/* The state of one track's reading within a step. */
-struct reading {
-    struct track *track;
-    size_t stamp;
-    int64_t revision;
-    uint64_t created, deleted; /* keys, in that revision */
-    int64_t born_revision;     /* from its last lookup; 0: the key does not count */
-};
-
-static void loss_add(struct detector *d, struct reading *r, struct slice key, struct loss *loss)
-{
-    struct extent *e = &loss->extent;
-    while (r->stamp + 1 < d->stamp_count && d->stamps[r->stamp + 1].revision <= r->revision)
-        r->stamp++;
-    const struct trail_stamp *stamp = &d->stamps[r->stamp];
-    if (stamp->revision <= r->revision)
-        slice_copy_text(e->user, slice_of(stamp->user, stamp->user_bytes));
+    struct extent *e = &d->request.extent;
+    while (d->stamp + 1 < d->stamp_count && d->stamps[d->stamp + 1].revision <= revision)
+        d->stamp++;
+    const struct trail_stamp *stamp = &d->stamps[d->stamp];
+    slice_copy_text(e->user,
+                    slice_of(stamp->user, stamp->revision <= revision ? stamp->user_bytes : 0));
+    if (e->first_ms != stamp->wall_ms || d->horizon == 0)
+        d->horizon = alerts_horizon(&d->clock, stamp->wall_ms);
     e->first_ms = e->last_ms = stamp->wall_ms;
-    e->first_revision = e->last_revision = r->revision;
-    e->prefix_bytes = (uint8_t)directory_of(key).size;
-    slice_copy(e->prefix, slice_of(key.data, e->prefix_bytes));
-    loss->keys = 1;
-    loss->seen_ms = d->time.now_ms;
-    if (loss->grade == LOSS_SUSPECT)
-        r->track->search_until_ms = d->time.now_ms + BURST_RECENT_MS;
-    window_add(&r->track->window, loss);
+    e->first_revision = e->last_revision = revision;
+    d->victims.created = d->victims.written = revision;
 }
 
-static void overwrite_read(struct detector *d, struct reading *r, struct kv_record *change)
+static void lookup(struct detector *d, struct kv_record *change, struct sampler *s)
 {
     struct kv_record old;
-    if (!overwrite_load(d, &r->track->changes, change, &old))
+    bool found;
+    d->lookups++;
+    d->cost += LOOKUP_COST;
+    s->counts = kv_view_get(d->read.view, change->key, change->mod.main - 1, !change->tombstone,
+                            &d->arena, &old, &found) == KV_OK &&
+                found && old.lease == 0;
+    if (!s->counts)
         return;
-    uint32_t cosine = similarity_cosine(old.value, change->value);
-    if (cosine >= REWRITTEN_COSINE_MAX)
+    s->created = old.create_revision;
+    s->written = change->tombstone ? old.create_revision : old.mod.main;
+    s->is_lost = old.create_revision < d->horizon;
+    if (change->tombstone)
         return;
-    bool is_destroyed = similarity_is_destroyed(old.value, change->value);
-    if (is_destroyed)
-        d->overwrites_until_ms = d->time.now_ms + BURST_QUIET_MS;
-    loss_add(d, r, change->key,
-             &(struct loss){ .born_revision = old.mod.main,
-                             .cosine_permille = cosine,
-                             .grade = is_destroyed ? LOSS_SUSPECT : LOSS_ROUTINE });
+    d->cost += ((uint64_t)change->value_bytes + old.value_bytes) / BYTES_PER_COST;
+    bool is_loaded = kv_changes_load(&d->changes, &d->arena, change) == KV_OK;
+    s->cosine_permille = is_loaded ? similarity_cosine(old.value, change->value) : 0;
+    s->is_lost = s->is_lost && is_loaded && similarity_is_destroyed(old.value, change->value);
 }
 
-static void deletion_read(struct detector *d, struct reading *r, const struct kv_record *change)
+/* Looks up the first changes of each directory and user, those that follow a loss, and a sample of
+ * the others. Once a step has made many lookups, directories share their samples. */
+static const struct sampler *sample(struct detector *d, struct kv_record *change,
+                                    struct slice directory)
 {
-    struct kv_record old;
-    r->created += change->version == 1;
-    if (!change->tombstone || is_excluded(d, change->key))
+    uint64_t hash = checksum(directory, checksum(slice_of_text(d->request.extent.user), 0));
+    struct sampler *s = &d->samplers[change->tombstone][hash % SAMPLERS];
+    if (s->hash != hash && d->lookups < 2 * EXACT_LOOKUPS)
+        *s = (struct sampler){ .hash = hash };
+    if (s->changes % SAMPLE_PERIOD == 0 || s->changes < EXACT_CHANGES) {
+        lookup(d, change, s);
+        if (s->counts && s->is_lost && d->lookups < EXACT_LOOKUPS)
+            s->changes = 0;
+    }
+    s->changes++;
+    return s;
+}
+
+static void change_add(struct detector *d, struct kv_record *change)
+{
+    struct extent *e = &d->request.extent;
+    uint64_t *counts = d->request.counts;
+    if (change->mod.main != e->first_revision) {
+        request_end(d);
+        request_begin(d, change->mod.main);
+    }
+    struct slice directory = directory_of(change->key);
+    const struct sampler *s = sample(d, change, directory);
+    if (!s->counts)
         return;
-    if (r->deleted++ < EXACT_DELETIONS || r->deleted % DELETION_STRIDE == 0)
-        r->born_revision = previous_get(d, change, &old) ? old.create_revision : 0;
-    if (r->born_revision > 0)
-        loss_add(d, r, change->key, &(struct loss){ .born_revision = r->born_revision });
+    if (counts[INCIDENT_KEYS]++ == 0) {
+        slice_copy(e->prefix, directory);
+        d->victims.hash = checksum(change->key, 0);
+    } else {
+        directory = directory_common(extent_prefix(e), directory);
+    }
+    e->prefix_bytes = (uint8_t)directory.size;
+    counts[change->tombstone ? INCIDENT_DELETIONS : INCIDENT_OVERWRITES]++;
+    counts[INCIDENT_COSINES] += s->cosine_permille;
+    for (size_t n = 0; s->is_lost && n < d->alerts.count; n++)
+        counts[INCIDENT_LOST + n] += slice_has_prefix(change->key, d->alerts.scopes[n].prefix);
+    if (s->created < d->victims.created)
+        d->victims.created = s->created;
+    if (s->written < d->victims.written)
+        d->victims.written = s->written;
 }
 
-/* A transaction that creates as many keys as it deletes has moved them. */
-static void revision_end(struct reading *r)
+/* Returns whether it has reached the end of the history. */
+static bool history_read(struct detector *d)
 {
-    struct window *w = &r->track->window;
-    while (r->deleted > 0 && r->created >= r->deleted && w->count > 0 &&
-           w->losses[w->count - 1].extent.first_revision == r->revision)
-        w->count--;
-    r->created = r->deleted = 0;
-}
-
-static void track_read(struct detector *d, struct track *t)
-{
-    struct reading r = { .track = t };
-    for (d->cost = 0; d->cost < STEP_COST;) {
+    memset(d->samplers, 0, sizeof d->samplers);
+    d->lookups = 0;
+    for (d->cost = 0; d->next.main <= d->read.revision;) {
         struct kv_record change;
         bool found;
+        if (d->cost >= STEP_COST)
+            return false;
         arena_reset(&d->arena);
-        enum kv_err err = kv_changes_next(&t->changes, &d->arena, &change, &found);
+        enum kv_err err = kv_changes_next(&d->changes, &d->arena, &change, &found);
         if (err != KV_OK)
-            d->result.skipped_revisions += (uint64_t)(d->read.revision + 1 - t->next.main);
-        if (err != KV_OK || !found) {
-            revision_end(&r);
-            track_skip_to(t, d->read.revision + 1);
-            return;
-        }
-        if (change.mod.main == t->next.main && change.mod.sub < t->next.sub)
+            d->result.skipped_revisions += (uint64_t)(d->read.revision + 1 - d->next.main);
+        if (err != KV_OK || !found)
+            break;
+        if (change.mod.main == d->next.main && change.mod.sub < d->next.sub)
             continue; /* a memtable can only be entered at the start of a revision */
-        if (change.mod.main != r.revision)
-            revision_end(&r);
-        r.revision = change.mod.main;
         d->cost += 1 + (change.key.size + change.value.size) / BYTES_PER_COST;
-        if (t->kind == INCIDENT_DELETIONS)
-            deletion_read(d, &r, &change);
-        else
-            overwrite_read(d, &r, &change);
-        t->next = (struct kv_revision){ change.mod.main, change.mod.sub + 1 };
+        if (change.tombstone || change.version > 1)
+            change_add(d, &change);
+        d->next = (struct kv_revision){ change.mod.main, change.mod.sub + 1 };
     }
-    t->is_behind = true;
+    request_end(d);
+    skip_to(d, d->read.revision + 1);
+    return true;
 }
 
-/* A track that is behind is judged as of the revision that it has reached, and not in the middle of
- * a large one. */
-static void track_search(struct detector *d, struct track *t)
+/* A token bucket limits the proposals, but a new alert does not wait for it. */
+static bool may_propose(struct detector *d)
 {
-    struct keyspace_read read = d->read;
-    if (d->time.now_ms >= t->search_until_ms || (t->is_behind && t->next.sub > EXACT_DELETIONS))
-        return;
-    if (t->is_behind)
-        read.revision = t->next.main;
-    d->search.window = &t->window;
-    d->search.kind = t->kind;
-    d->search.read = read;
-    d->search.now_ms = d->time.now_ms;
-    d->search.list = &d->list;
-    burst_search(&d->search);
+    uint64_t paid_ms =
+        min_u64(d->proposals_paid_ms, d->wall_ms + PROPOSAL_CREDIT_MS + PROPOSAL_INTERVAL_MS);
+    if (paid_ms > d->wall_ms + PROPOSAL_CREDIT_MS &&
+        incidents_open(&d->bursts.list, d->wall_ms, INCIDENT_WARNING_MS).count <=
+            incidents_open(&d->replicated, d->wall_ms, INCIDENT_WARNING_MS).count) {
+        d->proposals_paid_ms = paid_ms;
+        return false;
+    }
+    d->proposals_paid_ms = max_u64(paid_ms, d->wall_ms) + PROPOSAL_INTERVAL_MS;
+    return true;
 }
 
 void detector_run(struct detector *d)
 {
-    struct slice before = incidents_encode(&d->list, d->rows[0]);
+    struct incidents *list = &d->bursts.list;
+    resolutions_import(d, &d->replicated);
     arena_init(&d->arena, ARENA_BYTES_MAX);
-    d->cost = 0;
-    for (size_t i = 0; i < d->sample_count && !d->has_bad_sample; i++)
-        d->has_bad_sample = sample_is_bad(d, &d->samples[i]);
-    if (d->deletions.is_reading)
-        track_read(d, &d->deletions);
-    if (d->overwrites.is_reading)
-        track_read(d, &d->overwrites);
+    bool is_caught_up = history_read(d);
     arena_done(&d->arena);
-    uint32_t behind = (d->deletions.is_behind ? INCIDENT_DELETIONS : 0u) |
-                      (d->overwrites.is_behind ? INCIDENT_OVERWRITES : 0u);
-    for (struct incident *i = d->list.items; i < d->list.items + d->list.count; i++)
-        if (!(i->flags & behind) || d->time.wall_ms > i->extent.last_ms + BURST_RESUME_MS)
-            i->flags &= ~(uint32_t)INCIDENT_ONGOING;
-    track_search(d, &d->deletions);
-    track_search(d, &d->overwrites);
-    struct slice after = incidents_encode(&d->list, d->rows[1]);
-    if (!slice_equal(before, after))
-        d->result.list = after;
-    d->result.has_more = d->has_bad_sample || behind != 0;
+    bursts_settle(&d->bursts, is_caught_up ? d->wall_ms : d->request.extent.first_ms);
+    /* Deletions that have not been read yet must not shrink the population. */
+    struct keyspace_read read = d->read;
+    read.revision = d->next.main - 1;
+    bool is_counting = alerts_update(&d->alerts, list, &read, &d->clock, d->wall_ms);
+    bool is_outdated = list_is_outdated(&d->replicated, list);
+    if (is_outdated && may_propose(d)) {
+        alerts_score(list, &d->read);
+        d->result.list = incidents_encode(list, d->row);
+    }
+    d->result.has_more = !is_caught_up || is_counting;
+    d->has_work = d->result.has_more || is_outdated || d->bursts.live > 0;
+    for (const struct incident *i = list->items; i < list->items + list->count; i++)
+        d->has_work |= (i->flags & INCIDENT_ONGOING) != 0;
 }

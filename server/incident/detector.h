@@ -1,13 +1,14 @@
-/* detector.h: detects incidents in the keyspace's recent history, one step at a time.
+/* detector.h: reads the keyspace's recent history, one step at a time, and keeps a draft of the
+ * list of incidents. burst.h finds them, and alert.h picks the alerts.
  *
- * Every deletion is read. Overwrites are only sampled (state/keyspace/trail.h) until a sample
- * shows a destroyed value. The detector then goes back and reads all of them, which is how it finds
- * the first change of a burst. A new detector goes back in the same way.
+ * Every change is read, but in a busy directory only a sample is compared with what it replaced. A
+ * new detector goes back ten minutes, and passes over what the list already has.
  *
- * Owner:    the caller of detector_new.
+ * Owner:    the caller of detector_new. A detector serves for one term of a leader.
  * Thread:   the event loop, except for detector_run.
  * Bounds:   about 3 MB, and one old and one new value. A step reads a limited number of changes. A
- *           detector that falls too far behind skips revisions, and counts them.
+ *           detector that falls too far behind skips revisions, and counts them. In the long run,
+ *           it proposes at most one list in ten seconds.
  * Errors:   revisions that cannot be read are skipped and counted too. */
 #ifndef SERVER_INCIDENT_DETECTOR_H
 #define SERVER_INCIDENT_DETECTOR_H
@@ -18,19 +19,14 @@ enum { DETECTOR_INTERVAL_MS = 1000 };
 
 struct detector;
 
-/* Borrows `excluded`, a comma-separated list of prefixes. Returns NULL if out of memory. */
-struct detector *detector_new(const char *excluded);
+/* Borrows the value of --incident-alert-prefixes, which must be valid (alerts_init). Returns NULL
+ * if out of memory. */
+struct detector *detector_new(const char *alert_prefixes);
 void detector_free(struct detector *d); /* d may be NULL; not during a step */
-
-struct detector_time {
-    uint64_t now_ms; /* monotonic */
-    uint64_t wall_ms;
-};
 
 /* Begins a step, which holds a view until detector_end. Returns false if there is nothing to do, or
  * no view is available. */
-bool detector_begin(struct detector *d, const struct machine *m, struct detector_time time)
-    MUST_USE;
+bool detector_begin(struct detector *d, const struct machine *m, uint64_t wall_ms) MUST_USE;
 void detector_run(struct detector *d); /* blocks */
 
 struct detector_result {

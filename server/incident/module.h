@@ -1,4 +1,4 @@
-/* module.h: runs the detector on the leader, and replicates and logs the incidents that it finds.
+/* module.h: runs the detector on the leader, and replicates its list, and logs alerts.
  *
  * Thread:   the event loop; each step of the detector is a job.
  * Bounds:   one job or proposal at a time. Jobs run for at most a fifth of the time.

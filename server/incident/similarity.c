@@ -1,93 +1,68 @@
 #include "server/incident/similarity.h"
 
+#include <ctype.h>
 #include <math.h>
 
-enum {
-    SAMPLE_BYTES = 256,
-    CLASS_COSINE_MAX = 800,
-    BYTE_COSINE_MAX = 700,
-    CONTENT_BYTES_MIN = 8, /* flags and counters change completely all the time */
-};
+#include "base/number.h"
+#include "base/utf8.h"
 
-enum byte_class { CONTROL, PUNCTUATION, DIGIT, UPPER, LOWER, HIGH, CLASSES };
+enum { SAMPLE_BYTES = 256 };
 
-struct distribution {
-    uint16_t bytes[256];
-    uint16_t classes[CLASSES];
-    uint8_t present[256]; /* the distinct bytes */
-    uint32_t variety;     /* their number */
-    uint32_t square;      /* of the length of `bytes` as a vector */
-};
-
-static enum byte_class class_of(uint8_t byte)
+/* Skips the beginning of a long value, which may be a header. */
+static struct slice sample_of(struct slice value)
 {
-    if (byte >= 'a' && byte <= 'z')
-        return LOWER;
-    if (byte >= 'A' && byte <= 'Z')
-        return UPPER;
-    if (byte >= '0' && byte <= '9')
-        return DIGIT;
-    return byte >= 0x80 ? HIGH : byte < ' ' ? CONTROL : PUNCTUATION;
+    if (value.size <= SAMPLE_BYTES)
+        return value;
+    return slice_of(value.data + (value.size - SAMPLE_BYTES) / 2, SAMPLE_BYTES);
 }
 
-static void distribution_of(struct slice value, struct distribution *d)
+/* Adds the bytes to the histogram, and returns its squared length. */
+static uint32_t histogram_fill(struct slice sample, uint16_t histogram[256])
 {
-    size_t stride = (value.size + SAMPLE_BYTES - 1) / SAMPLE_BYTES | 1;
-    *d = (struct distribution){ .variety = 0 };
-    for (size_t i = 0; i < value.size; i += stride)
-        if (d->bytes[value.data[i]]++ == 0)
-            d->present[d->variety++] = value.data[i];
-    for (uint32_t i = 0; i < d->variety; i++) {
-        uint16_t count = d->bytes[d->present[i]];
-        d->classes[class_of(d->present[i])] += count;
-        d->square += (uint32_t)count * count;
-    }
+    uint32_t square = 0;
+    for (size_t i = 0; i < sample.size; i++)
+        square += 2u * histogram[sample.data[i]]++ + 1;
+    return square;
 }
 
-static uint32_t cosine_of(uint32_t product, uint32_t square_a, uint32_t square_b)
+uint32_t similarity_cosine(struct slice old, struct slice new)
 {
+    uint16_t a[256] = { 0 }, b[256] = { 0 };
+    uint32_t product = 0;
+    new = sample_of(new);
+    uint32_t square_a = histogram_fill(sample_of(old), a), square_b = histogram_fill(new, b);
+    for (size_t i = 0; i < new.size; i++)
+        product += a[new.data[i]];
     if (square_a == 0 || square_b == 0)
         return square_a == square_b ? 1000 : 0;
     return (uint32_t)(1000.0 * product / sqrt((double)square_a * square_b));
 }
 
-static uint32_t byte_cosine(const struct distribution *a, const struct distribution *b)
-{
-    uint32_t product = 0;
-    for (uint32_t i = 0; i < a->variety; i++)
-        product += (uint32_t)a->bytes[a->present[i]] * b->bytes[a->present[i]];
-    return cosine_of(product, a->square, b->square);
-}
+enum noise { STRUCTURED, RANDOM_TEXT, RANDOM_BYTES };
 
-static uint32_t class_cosine(const struct distribution *a, const struct distribution *b)
+/* Two bytes of prose or JSON are equal about once in 15, as in hexadecimal, but once in 64 in
+ * base64. Some 40% of random bytes are invalid as UTF-8. */
+static enum noise noise_of(struct slice value)
 {
-    uint32_t product = 0, square_a = 0, square_b = 0;
-    for (size_t i = 0; i < CLASSES; i++) {
-        product += (uint32_t)a->classes[i] * b->classes[i];
-        square_a += (uint32_t)a->classes[i] * a->classes[i];
-        square_b += (uint32_t)b->classes[i] * b->classes[i];
+    uint16_t histogram[256] = { 0 };
+    struct slice s = sample_of(value);
+    size_t invalid = 0, digits = 0, encoded = 0, pairs = s.size * (s.size - 1);
+    size_t equal_pairs = histogram_fill(s, histogram) - s.size;
+    for (size_t i = 0, size; i < s.size; i += max_u64(size, 1)) {
+        size = utf8_size(slice_of(s.data + i, s.size - i));
+        invalid += size == 0;
+        digits += isdigit(s.data[i]) != 0;
+        encoded += isalnum(s.data[i]) || memchr("+/=", s.data[i], 3);
     }
-    return cosine_of(product, square_a, square_b);
-}
-
-uint32_t similarity_cosine(struct slice old, struct slice new)
-{
-    struct distribution a, b;
-    distribution_of(old, &a);
-    distribution_of(new, &b);
-    return byte_cosine(&a, &b);
+    if (s.size < 4 || 8 * equal_pairs > pairs)
+        return STRUCTURED;
+    if (6 * invalid >= s.size && 30 * equal_pairs <= max_u64(pairs, 60))
+        return RANDOM_BYTES;
+    bool is_encoded = s.size >= 16 && encoded == s.size && digits < s.size;
+    return is_encoded || (s.size >= 48 && 45 * equal_pairs < pairs) ? RANDOM_TEXT : STRUCTURED;
 }
 
 bool similarity_is_destroyed(struct slice old, struct slice new)
 {
-    struct distribution a, b;
-    if (old.size == 0 || new.size == 0)
-        return old.size > 0;
-    if (old.size < CONTENT_BYTES_MIN && new.size < CONTENT_BYTES_MIN)
-        return false;
-    distribution_of(old, &a);
-    distribution_of(new, &b);
-    bool is_degenerate = old.size > CONTENT_BYTES_MIN && 2 * b.variety <= a.variety;
-    return (is_degenerate || class_cosine(&a, &b) < CLASS_COSINE_MAX) &&
-           byte_cosine(&a, &b) < BYTE_COSINE_MAX;
+    return old.size > 0 && (new.size == 0 || noise_of(new) > noise_of(old));
 }

@@ -9,8 +9,8 @@
 /* Returns the cosine similarity of the byte histograms, in thousandths. */
 uint32_t similarity_cosine(struct slice old, struct slice new);
 
-/* Whether the value was emptied, or replaced by another kind of data. A low cosine alone does not
- * show that: two short random tokens have few bytes in common too. */
+/* Whether the value was emptied, or turned to noise. Neither replacing a token with another nor
+ * putting the old value back is that. */
 bool similarity_is_destroyed(struct slice old, struct slice new);
 
 #endif

@@ -59,7 +59,7 @@ struct node_options {
     bool bootstraps_with_majority;  /* of the initial members, instead of all */
     bool requires_auth;             /* as a member, it enables that (cluster/root_user.h) */
     const char *root_password_hash; /* which root then gets; borrowed; "": none */
-    const char *incident_exclude;   /* comma-separated prefixes; borrowed */
+    const char *alert_prefixes;     /* comma-separated, for server/incident; borrowed */
     struct lifecycle_flags lifecycle;
     bool has_source; /* --standby-of */
     bool has_backup_keys;

@@ -110,10 +110,10 @@ enum keyspace_err keyspace_put(struct keyspace_write *w, const Etcdserverpb__Put
     if (record.compressed.size > 0)
         record.value = w->plain_value;
     err = keyspace_write_record(w, &record);
-    if (found && (prev.lease | record.lease) == 0) {
-        trail_sample(w->ks->trail, &record, prev.value_bytes);
+    if (found && prev.lease == 0)
         trail_stamp(w->ks->trail, w->revision, w->wall_ms, w->user);
-    }
+    else
+        trail_tick(w->ks->trail, w->revision, w->wall_ms);
     w->ks->counts.puts++;
     w->ks->counts.put_bytes += record.key.size + record.value_bytes;
     if (record.compressed.size > 0)
@@ -266,10 +266,8 @@ enum keyspace_err keyspace_delete_range(struct keyspace_write *w,
         err = delete_point(w, keys.start, state, keep);
     else if (!key_range_is_empty(&keys))
         err = delete_keys(w, &keys, keys_max, state, keep);
-    if (!w->is_background && (state->deleted > 0 || err == KEYSPACE_MORE)) {
-        w->ks->trail->last_deletion = w->revision;
+    if (!w->is_background && (state->deleted > 0 || err == KEYSPACE_MORE))
         trail_stamp(w->ks->trail, w->revision, w->wall_ms, w->user);
-    }
     if (err == KEYSPACE_MORE) {
         state->is_running = true;
         /* The waiting client may disconnect before the next slice, but no client can start waiting

@@ -15,6 +15,7 @@ void trail_stamp_add(struct trail *t, int64_t revision, uint64_t wall_ms, struct
         slice_copy(t->newest.user, user);
     }
     t->stamps[t->stamp_count++ % TRAIL_STAMPS] = t->newest;
+    trail_tick(t, revision, wall_ms);
 }
 
 static uint64_t oldest_of(const struct trail *t)
@@ -22,12 +23,26 @@ static uint64_t oldest_of(const struct trail *t)
     return t->stamp_count > TRAIL_STAMPS ? t->stamp_count - TRAIL_STAMPS : 0;
 }
 
-int64_t trail_revision_since(const struct trail *t, uint64_t wall_ms)
+void trail_tick_add(struct trail *t, int64_t revision, uint64_t wall_ms)
 {
-    for (uint64_t i = oldest_of(t); i < t->stamp_count; i++)
-        if (t->stamps[i % TRAIL_STAMPS].wall_ms >= wall_ms)
-            return i > 0 && i == oldest_of(t) ? 0 : t->stamps[i % TRAIL_STAMPS].revision;
-    return INT64_MAX;
+    struct trail_clock *c = &t->clock;
+    if (c->count == 0 || wall_ms < c->first_ms)
+        c->first_ms = wall_ms;
+    c->newest_ms = wall_ms;
+    c->ticks[c->count++ % TRAIL_TICKS] = (struct trail_tick){ revision, wall_ms };
+}
+
+int64_t trail_revision_after(const struct trail_clock *c, uint64_t wall_ms)
+{
+    uint64_t low = c->count > TRAIL_TICKS ? c->count - TRAIL_TICKS : 0, high = c->count;
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        if (c->ticks[middle % TRAIL_TICKS].wall_ms > wall_ms)
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    return low < c->count ? c->ticks[low % TRAIL_TICKS].revision : INT64_MAX;
 }
 
 size_t trail_copy(const struct trail *t, int64_t revision, struct trail_stamp to[TRAIL_STAMPS])

@@ -1,4 +1,5 @@
-/* trail.h: when and by whom unleased keys were recently deleted or overwritten.
+/* trail.h: when and by whom unleased keys were recently deleted or overwritten (stamps), and
+ * roughly when any key was written (ticks).
  *
  * The history has the changes themselves, but neither times nor users. Every member keeps a trail,
  * so that a new leader can look for incidents (server/incident) in what preceded its election. It
@@ -11,15 +12,14 @@
 #ifndef STATE_KEYSPACE_TRAIL_H
 #define STATE_KEYSPACE_TRAIL_H
 
-#include "storage/memory/record.h"
+#include "base/slice.h"
 
 enum {
     TRAIL_STAMPS = 8192,
     TRAIL_STAMP_MS = 16,
     TRAIL_USER_BYTES_MAX = 63, /* a longer name is recorded as empty */
-    TRAIL_SAMPLES = 256,
-    TRAIL_SAMPLE_PERIOD = 47, /* a prime, so that clients that take turns are all sampled */
-    TRAIL_RESIZE_WEIGHT = 12,
+    TRAIL_TICKS = 1024,
+    TRAIL_TICK_MS = 1000,
 };
 
 /* Applies from its revision until that of the next stamp. */
@@ -30,14 +30,23 @@ struct trail_stamp {
     uint8_t user[TRAIL_USER_BYTES_MAX];
 };
 
+/* The revisions from this one until the next tick were written within TRAIL_TICK_MS. */
+struct trail_tick {
+    int64_t revision;
+    uint64_t wall_ms;
+};
+
+struct trail_clock {
+    uint64_t first_ms, newest_ms;
+    uint64_t count; /* includes overwritten ticks */
+    struct trail_tick ticks[TRAIL_TICKS];
+};
+
 struct trail {
-    int64_t last_deletion;
-    struct kv_revision last_overwrite;
-    int32_t until_sample;
-    uint64_t sample_count; /* both counts include overwritten items */
-    uint64_t stamp_count;
+    int64_t last_revision; /* that a stamp applies to */
+    uint64_t stamp_count;  /* includes overwritten stamps */
     struct trail_stamp newest;
-    struct kv_revision samples[TRAIL_SAMPLES]; /* of overwrites */
+    struct trail_clock clock;
     struct trail_stamp stamps[TRAIL_STAMPS];
 };
 
@@ -45,33 +54,29 @@ struct keyspace;
 const struct trail *keyspace_trail(const struct keyspace *ks); /* valid until the next turn */
 
 void trail_stamp_add(struct trail *t, int64_t revision, uint64_t wall_ms, struct slice user);
+void trail_tick_add(struct trail *t, int64_t revision, uint64_t wall_ms);
 
 /* Revisions must not descend. */
 static inline void trail_stamp(struct trail *t, int64_t revision, uint64_t wall_ms,
                                struct slice user)
 {
+    t->last_revision = revision;
     if (wall_ms - t->newest.wall_ms >= TRAIL_STAMP_MS ||
         ((user.size | t->newest.user_bytes) != 0 &&
          !slice_equal(user, slice_of(t->newest.user, t->newest.user_bytes))))
         trail_stamp_add(t, revision, wall_ms, user);
 }
 
-/* An overwrite that changes the size by more than a quarter is more likely to be sampled. */
-static inline void trail_sample(struct trail *t, const struct kv_record *record, uint32_t old_bytes)
+/* For writes that need no stamp. */
+static inline void trail_tick(struct trail *t, int64_t revision, uint64_t wall_ms)
 {
-    t->last_overwrite = record->mod;
-    if (record->value_bytes != old_bytes &&
-        record->value_bytes - old_bytes + old_bytes / 4 > old_bytes / 2)
-        t->until_sample -= TRAIL_RESIZE_WEIGHT - 1;
-    if (--t->until_sample < 0) {
-        t->until_sample += TRAIL_SAMPLE_PERIOD;
-        t->samples[t->sample_count++ % TRAIL_SAMPLES] = record->mod;
-    }
+    if (wall_ms - t->clock.newest_ms >= TRAIL_TICK_MS)
+        trail_tick_add(t, revision, wall_ms);
 }
 
-/* Returns the first revision that is stamped at or after the time: INT64_MAX if there is none, and
- * 0 if its stamp may have been overwritten. */
-int64_t trail_revision_since(const struct trail *t, uint64_t wall_ms);
+/* Returns the first revision after the time, as far as the ticks reach back: INT64_MAX if there is
+ * none. Revisions up to TRAIL_TICK_MS after the time may count as earlier. */
+int64_t trail_revision_after(const struct trail_clock *c, uint64_t wall_ms);
 
 /* Copies the stamps that apply from `revision` on, oldest first, and returns their number. */
 size_t trail_copy(const struct trail *t, int64_t revision, struct trail_stamp to[TRAIL_STAMPS]);

@@ -3,12 +3,11 @@
 #include "state/machine/incident.h"
 
 #include "base/bytes.h"
-#include "base/number.h"
 #include "proto/pb_value.h"
 #include "state/machine/internal.h"
 
-_Static_assert(5 * 8 + (INCIDENTS_MAX + INCIDENT_REVERTS_MAX) *
-                           (11 * 8 + INCIDENT_PREFIX_BYTES_MAX + TRAIL_USER_BYTES_MAX) <=
+_Static_assert(3 * 8 + INCIDENTS_MAX * ((9 + INCIDENT_COUNTS) * 8 + INCIDENT_PREFIX_BYTES_MAX +
+                                        TRAIL_USER_BYTES_MAX) <=
                    INCIDENTS_ROW_BYTES_MAX,
                "a full list fits in its row");
 
@@ -40,19 +39,15 @@ struct slice incidents_encode(const struct incidents *list, uint8_t row[INCIDENT
     uint8_t *at = row;
     number_put(&at, list->version);
     number_put(&at, list->last_id);
-    number_put(&at, (uint64_t)list->evicted_revision);
     number_put(&at, list->count);
-    number_put(&at, list->revert_count);
     for (const struct incident *i = list->items; i < list->items + list->count; i++) {
         number_put(&at, i->id);
         extent_put(&at, &i->extent);
-        number_put(&at, i->keys);
+        for (size_t n = 0; n < INCIDENT_COUNTS; n++)
+            number_put(&at, i->counts[n]);
         number_put(&at, i->flags);
         number_put(&at, i->jaccard_permille);
-        number_put(&at, i->cosine_permille);
     }
-    for (uint32_t i = 0; i < list->revert_count; i++)
-        extent_put(&at, &list->reverts[i]);
     return slice_of(row, (size_t)(at - row));
 }
 
@@ -94,19 +89,15 @@ bool incidents_decode(struct slice row, struct incidents *ret_list)
     struct reader r = { .rest = row };
     struct incidents list = { .version = number_get(&r, UINT64_MAX) };
     list.last_id = number_get(&r, UINT64_MAX);
-    list.evicted_revision = (int64_t)number_get(&r, INT64_MAX);
     list.count = (uint32_t)number_get(&r, INCIDENTS_MAX);
-    list.revert_count = (uint32_t)number_get(&r, INCIDENT_REVERTS_MAX);
     for (struct incident *i = list.items; i < list.items + list.count; i++) {
         i->id = number_get(&r, UINT64_MAX);
         extent_get(&r, &i->extent);
-        i->keys = number_get(&r, UINT64_MAX);
+        for (size_t n = 0; n < INCIDENT_COUNTS; n++)
+            i->counts[n] = number_get(&r, UINT64_MAX);
         i->flags = (uint32_t)number_get(&r, UINT32_MAX);
-        i->jaccard_permille = (uint32_t)number_get(&r, 1000);
-        i->cosine_permille = (uint32_t)number_get(&r, 1000);
+        i->jaccard_permille = (uint32_t)number_get(&r, INCIDENT_UNSCORED);
     }
-    for (uint32_t i = 0; i < list.revert_count; i++)
-        extent_get(&r, &list.reverts[i]);
     if (r.has_failed || r.rest.size > 0)
         return false;
     *ret_list = list;
@@ -124,12 +115,18 @@ const struct incidents *machine_incidents(const struct machine *m)
     return &m->incidents;
 }
 
+bool incident_is_open(const struct incident *i, uint64_t wall_ms, uint64_t age_ms)
+{
+    return (i->flags & INCIDENT_ALERT) && !(i->flags & INCIDENT_RESOLVED) &&
+           wall_ms < i->extent.first_ms + age_ms;
+}
+
 struct incidents_open incidents_open(const struct incidents *list, uint64_t wall_ms,
                                      uint64_t age_ms)
 {
     struct incidents_open open = { 0 };
     for (const struct incident *i = list->items; i < list->items + list->count; i++) {
-        if ((i->flags & INCIDENT_RESOLVED) || i->extent.first_ms + age_ms <= wall_ms)
+        if (!incident_is_open(i, wall_ms, age_ms))
             continue;
         open.newest_id = i->id;
         if (open.count++ == 0 || i->extent.first_revision < open.first_revision) {
@@ -138,33 +135,6 @@ struct incidents_open incidents_open(const struct incidents *list, uint64_t wall
         }
     }
     return open;
-}
-
-/* Ended reverts are kept, because the detector may read their changes later. */
-static void revert_announce(struct incidents *list, const Holdfastpb__IncidentChange *r,
-                            int64_t next_revision)
-{
-    struct slice prefix = slice_of_pb(r->revert_prefix);
-    prefix.size = (size_t)min_u64(prefix.size, INCIDENT_PREFIX_BYTES_MAX);
-    struct extent *e = &list->reverts[list->revert_count > 0 ? list->revert_count - 1 : 0];
-    if (e->last_revision == INT64_MAX) {
-        if (r->revert_ms > 0 && r->wall_ms <= e->last_ms && slice_equal(prefix, extent_prefix(e))) {
-            e->last_ms = r->wall_ms + r->revert_ms;
-            return;
-        }
-        e->last_revision = next_revision - 1;
-    }
-    if (r->revert_ms == 0)
-        return;
-    if (list->revert_count == INCIDENT_REVERTS_MAX)
-        memmove(list->reverts, list->reverts + 1, --list->revert_count * sizeof *e);
-    e = &list->reverts[list->revert_count++];
-    *e = (struct extent){ .first_revision = next_revision,
-                          .last_revision = INT64_MAX,
-                          .first_ms = r->wall_ms,
-                          .last_ms = r->wall_ms + r->revert_ms,
-                          .prefix_bytes = (uint8_t)prefix.size };
-    slice_copy(e->prefix, prefix);
 }
 
 enum machine_err machine_apply_incident(struct machine_write *w, const Holdfastpb__Command *command,
@@ -183,8 +153,6 @@ enum machine_err machine_apply_incident(struct machine_write *w, const Holdfastp
     for (struct incident *i = list->items; i < list->items + list->count; i++)
         if (i->id == r->resolves)
             i->flags = (i->flags | INCIDENT_RESOLVED) & ~(uint32_t)INCIDENT_ONGOING;
-    if (r->announces_revert)
-        revert_announce(list, r, w->entry.revision);
     list->version++;
     return machine_row_put(w, MACHINE_TABLE_INCIDENTS, slice_of(NULL, 0),
                            incidents_encode(list, row));

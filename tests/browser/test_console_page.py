@@ -92,6 +92,19 @@ def sign_in(page, url, name):
     page.shows("#user", f"Sign out {name}")
 
 
+def test_bulk_changes_are_listed_with_a_sample(page):
+    with Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        for i in range(40):
+            put(node, b"board/%02d" % i, b"<b>a post</b>")
+        holdfastctl(node.endpoint, "del", "board/", "--prefix")
+        node.wait_for("holdfastctl undo 1")
+        page.open(console(node, "changes"))
+        page.shows("summary", '40 keys deleted under "board/"')
+        page.shows("details", "Before: <b>a post</b>")
+        page.open("about:blank")
+
+
 def test_heading_shows_fault_tolerance(page):
     with Cluster(3, FAST) as cluster:
         node, *others = cluster.start().nodes
@@ -572,7 +585,7 @@ def test_nothing_is_wider_than_the_window(node, page, width):
     """Even on a phone, only the text of a value may scroll horizontally."""
     put(node, b"wide/" + 60 * b"key" + b"/name", 60 * b"value" + bytes(range(256)))
     page.resize(width, 800)
-    for view in "", "keys/", "keys/wide/" + 60 * "key" + "/name", "watch/wide/", "leases", "users", "backups", "alarms":
+    for view in "", "keys/", "keys/wide/" + 60 * "key" + "/name", "watch/wide/", "leases", "users", "backups", "changes", "alarms":
         page.open(console(node, view))
         page.wait_for("document.querySelector('#served').innerText !== ''")
         wide = page.run("""document.documentElement.scrollWidth <= arguments[0] ? [] : [...document.querySelectorAll('main *')]
@@ -583,7 +596,7 @@ def test_nothing_is_wider_than_the_window(node, page, width):
 
 def test_every_control_has_an_accessible_name(node, page):
     """Screen readers need a label for every interactive element."""
-    for view in "", "keys/edit", "watch/", "leases", "users", "backups", "alarms":
+    for view in "", "keys/edit", "watch/", "leases", "users", "backups", "changes", "alarms":
         page.open(console(node, view))
         page.wait_for("document.querySelector('h1')")
         nameless = page.run("""[...document.querySelectorAll('a, button, input, textarea, summary, meter, [tabindex="0"]')]

@@ -335,7 +335,7 @@ def test_restore_honors_dry_run_and_rejects_an_ambiguous_name(saved, backup, tmp
 def test_an_incident_holds_back_pruning(saved, backup):
     node = saved.nodes[0]
     fill(node, "board/", 30)
-    holdfastctl(saved.endpoints, "del", "board/", "--prefix")
+    holdfastctl(saved.endpoints, "del", "", "--prefix")
     node.wait_for("holdfastctl undo 1").stop()
     node.start().wait_ready()  # a new leader scans the repository immediately
     wait_until(lambda: metric(node, "holdfast_archive_seen_timestamp_seconds") > 0)

@@ -1,4 +1,4 @@
-"""Incident detection on real processes. tests/unit/server/incident measures its accuracy."""
+"""Incident detection on real processes. tests/unit/server/incident has the rules."""
 
 import json
 import os
@@ -27,31 +27,47 @@ def delete(rpc, keys):
     return [rpc.kv.DeleteRange(etcdrpc.DeleteRangeRequest(key=key)).header.revision for key in keys]
 
 
-def test_incidents_are_reported_until_they_are_resolved():
-    with Cluster(3, ["--incident-exclude=scratch/"]) as cluster:
+def test_bulk_changes_are_listed_and_only_alerts_warn():
+    with Cluster(3, ["--incident-alert-prefixes=secret/"]) as cluster:
         leader = leader_of(cluster.start())
-        with Rpc(leader) as rpc:
-            delete(rpc, fill(rpc, b"scratch/"))
-            deleted = delete(rpc, fill(rpc, b"secret/news/"))
-            garbled = [rpc.put(key, os.urandom(64)).header.revision for key in fill(rpc, b"secret/help/")[:60]]
-        leader.wait_for("holdfastctl undo 2")
         follower = next(node for node in cluster.nodes if node is not leader)
-        wait_until(lambda: not any(i.get("is_ongoing") for i in incidents(follower)))
-        assert {i["prefix"]: list(range(int(i["first_revision"]), int(i["last_revision"]) + 1))
-                for i in incidents(follower)} == {b64(b"secret/news/"): deleted, b64(b"secret/help/"): garbled}
-        wait_until(lambda: all(metric(node, "holdfast_incidents_open") == 2 for node in cluster.nodes))
-        findings = str(holdfastctl(cluster.endpoints, "doctor", check=False))
-        assert "holdfastctl undo 2" in findings and "secret/" not in findings
+        with Rpc(leader) as rpc:
+            news, secrets, _ = fill(rpc, b"news/"), fill(rpc, b"secret/"), fill(rpc, b"other/")
+            deleted = delete(rpc, news[:30])
+            wait_until(lambda: [i for i in incidents(follower) if not i.get("is_ongoing")])
+            assert metric(follower, "holdfast_incidents_open") == 0
+            garbled = [rpc.put(key, os.urandom(64)).header.revision for key in secrets[:35]]
+            leader.wait_for("holdfastctl undo 2")
+            wait_until(lambda: not any(i.get("is_ongoing") for i in incidents(follower)))
+            assert {i["prefix"]: list(range(int(i["first_revision"]), int(i["last_revision"]) + 1))
+                    for i in incidents(follower)} == {b64(b"news/"): deleted, b64(b"secret/"): garbled}
+            wait_until(lambda: all(metric(node, "holdfast_incidents_open") == 1 for node in cluster.nodes))
+            findings = str(holdfastctl(cluster.endpoints, "doctor", check=False))
+            assert "holdfastctl undo 2" in findings and "secret/" not in findings
+            listing = holdfastctl(follower.endpoint, "undo").stdout.decode()
+            assert 'Jaccard 0.70, news/000: "{\\"title' in listing and listing.count("(ALERT)") == 1
+            rpc.kv.Compact(etcdrpc.CompactionRequest(revision=deleted[0]))
+        assert b"no sample: the history has been compacted" in holdfastctl(follower.endpoint, "undo").stdout
+        old, new = json.loads(holdfastctl(follower.endpoint, "undo", "-w", "json").stdout)["incidents"]
+        assert old["is_compacted"] and new["sample"]["key"] == b64(secrets[0]) and new["cosine"] < 0.5
         assert incidents(follower, resolves=2)[1]["is_resolved"]
-        assert metric(follower, "holdfast_incident_id") == 1
+        assert metric(follower, "holdfast_incident_id") == 0
 
 
-def test_an_incident_holds_back_automatic_compaction():
+def test_the_listing_suggests_undoing_the_parts_of_a_job_together():
+    with Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        with Rpc(node) as rpc:
+            delete(rpc, fill(rpc, b"rows/") + fill(rpc, b"index/"))
+        wait_until(lambda: b"holdfastctl undo 1 2\n" in holdfastctl(node.endpoint, "undo").stdout)
+
+
+def test_an_alert_holds_back_automatic_compaction():
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
         with Rpc(node) as rpc:
             deleted = delete(rpc, fill(rpc, b"app/"))
-        wait_until(lambda: incidents(node))
+        wait_until(lambda: metric(node, "holdfast_incidents_open"))
         node.stop()
         node.flags = [*node.flags, "--auto-compaction-retention=1s"]
         node.start().wait_ready()

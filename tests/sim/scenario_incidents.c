@@ -4,7 +4,7 @@
 #include "state/machine/incident.h"
 #include "tests/sim/scenario.h"
 
-enum { KEYS = 60, DETECTION_MS = 10000 };
+enum { KEYS = 60, DETECTION_MS = 20000 };
 
 static const char *key_of(uint32_t number)
 {
@@ -20,10 +20,11 @@ static void expect_incident(struct scenario_run *s, int64_t first, int64_t last)
         const struct incidents *list = node_incidents(daemon_node(scenario_host(s, n)->daemon));
         const struct incident *i = list->items;
         scenario_expect(s,
-                        list->count == 1 && i->keys == KEYS && i->flags == INCIDENT_DELETIONS &&
+                        list->count == 1 && i->counts[INCIDENT_KEYS] == KEYS &&
+                            (i->flags & ~(uint32_t)INCIDENT_REPEATED) == INCIDENT_ALERT &&
                             i->extent.first_revision == first && i->extent.last_revision == last,
                         "node %u has %u incidents, the first with %u keys", n, list->count,
-                        (unsigned)i->keys);
+                        (unsigned)i->counts[INCIDENT_KEYS]);
     }
 }
 
@@ -81,9 +82,8 @@ static void test_background_delete(struct scenario_run *s)
 }
 
 const struct scenario scenarios_of_incidents[] = {
-    { "incident-failover",
-      "a burst that spans an election is one incident, which every member keeps", test_failover,
-      .nodes = 3 },
+    { "incident-failover", "a burst that spans an election is one alert, which every member keeps",
+      test_failover, .nodes = 3 },
     { "incident-background", "a background delete is an incident of one revision",
       test_background_delete, .nodes = 3 },
     { 0 },

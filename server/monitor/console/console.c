@@ -23,6 +23,7 @@ FILE_BYTES(cluster_js, "cluster.js");
 FILE_BYTES(diff_js, "diff.js");
 FILE_BYTES(dom_js, "dom.js");
 FILE_BYTES(forms_js, "forms.js");
+FILE_BYTES(incidents_js, "incidents.js");
 FILE_BYTES(keys_js, "keys.js");
 FILE_BYTES(kubernetes_js, "kubernetes.js");
 FILE_BYTES(leases_js, "leases.js");
@@ -60,6 +61,7 @@ static const struct console_file {
     { "/console/diff.js", js_type, diff_js, diff_js_end },
     { "/console/dom.js", js_type, dom_js, dom_js_end },
     { "/console/forms.js", js_type, forms_js, forms_js_end },
+    { "/console/incidents.js", js_type, incidents_js, incidents_js_end },
     { "/console/keys.js", js_type, keys_js, keys_js_end },
     { "/console/kubernetes.js", js_type, kubernetes_js, kubernetes_js_end },
     { "/console/leases.js", js_type, leases_js, leases_js_end },

@@ -5,13 +5,14 @@ import { begin, cluster, findings, nameOf, onChange } from "./cluster.js";
 import { show } from "./dom.js";
 import * as alarms from "./alarms.js";
 import * as backups from "./backups.js";
+import * as changes from "./incidents.js";
 import * as keys from "./keys.js";
 import * as leases from "./leases.js";
 import * as overview from "./overview.js";
 import * as users from "./users.js";
 import * as watch from "./watch.js";
 
-const VIEWS = { "": overview, keys, watch, leases, users, backups, alarms };
+const VIEWS = { "": overview, keys, watch, leases, users, backups, changes, alarms };
 const byId = (id) => document.getElementById(id);
 
 // ---- views: #/keys/registry/pods ----

@@ -11,7 +11,6 @@
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/kubernetes/undelete.h"
-#include "tools/ctl/undo/incidents.h"
 
 const struct flag restore_prefix_flag =
     FLAG("prefix", FLAG_TEXT, "", "restore the keys with this prefix into the running cluster");
@@ -139,8 +138,6 @@ static bool batch_restore(struct prefix *p, struct ctl_error *ret_error)
         return false;
     for (size_t i = 0; i < p->count; i++)
         item_judge(p, &p->items[i], &at_start[i]);
-    if (p->overwrites && !p->is_dry)
-        incidents_announce_revert(p->client, p->prefix, true);
     bool ok = revert_write(p->client, p->items, p->count, ret_error);
     for (size_t i = 0; i < p->count; i++) {
         p->tally.written += p->items[i].put_revision != 0;
@@ -154,8 +151,6 @@ static bool keys_restore(struct prefix *p, struct ctl_error *ret_error)
     for (bool is_end = false; !is_end;)
         if (!batch_gather(p, &is_end, ret_error) || !batch_restore(p, ret_error))
             return false;
-    if (p->overwrites && !p->is_dry)
-        incidents_announce_revert(p->client, p->prefix, false);
     return true;
 }
 

@@ -3,9 +3,11 @@
 #include <inttypes.h>
 
 #include "backup/restore/recovery_target.h"
+#include "base/number.h"
+#include "base/utf8.h"
 #include "tools/ctl/cli/text.h"
 
-enum { ANNOUNCEMENT_MS = 60000 };
+enum { SAMPLE_BYTES_SHOWN = 40, SAME_TIME_MS = 10000 };
 
 Holdfastpb__IncidentsResponse *incidents_get(struct client *client, uint64_t resolves,
                                              struct arena *arena, struct ctl_error *ret_error)
@@ -13,6 +15,7 @@ Holdfastpb__IncidentsResponse *incidents_get(struct client *client, uint64_t res
     Holdfastpb__IncidentsRequest request = HOLDFASTPB__INCIDENTS_REQUEST__INIT;
     struct client_error why;
     request.resolves = resolves;
+    request.with_samples = true;
     Holdfastpb__IncidentsResponse *list =
         client_ask(client, &client_incidents, &request.base, arena, &why);
     if (list)
@@ -38,24 +41,81 @@ const Holdfastpb__Incident *incidents_find(const Holdfastpb__IncidentsResponse *
     return NULL;
 }
 
+static const char *kind_of(const Holdfastpb__Incident *i)
+{
+    return !i->has_overwrites ? "deleted"
+           : i->has_deletions ? "deleted or overwritten"
+                              : "overwritten";
+}
+
+static void excerpt_print(FILE *out, ProtobufCBinaryData value)
+{
+    struct slice shown = slice_of(value.data, (size_t)min_u64(value.len, SAMPLE_BYTES_SHOWN));
+    text_print_quoted(out, shown.size < value.len ? utf8_trim_partial(shown) : shown);
+    fputs(shown.size < value.len ? "..." : "", out);
+}
+
+static void sample_print(struct output *o, const Holdfastpb__Incident *i)
+{
+    const Holdfastpb__IncidentSample *s = i->sample;
+    FILE *out = o->ctl->out;
+    output_bool(o, "is_compacted", i->is_compacted);
+    if (!s) {
+        fputs(i->is_compacted ? "no sample: the history has been compacted\n" : "no sample\n", out);
+        output_null(o, "sample");
+        return;
+    }
+    text_print_safe(out, slice_of_pb(s->key));
+    fputs(": ", out);
+    excerpt_print(out, s->before);
+    fputs(s->is_deleted ? " -> deleted" : " -> ", out);
+    if (!s->is_deleted)
+        excerpt_print(out, s->after);
+    fputc('\n', out);
+    output_object(o, "sample");
+    output_bytes(o, "key", slice_of_pb(s->key));
+    output_bytes(o, "before", slice_of_pb(s->before));
+    if (s->is_deleted)
+        output_null(o, "after");
+    else
+        output_bytes(o, "after", slice_of_pb(s->after));
+    output_close(o);
+}
+
+static void scores_print(struct output *o, const Holdfastpb__Incident *i)
+{
+    fputs("     ", o->ctl->out);
+    if (i->jaccard_permille <= 1000) {
+        fprintf(o->ctl->out, "Jaccard %.2f, ", i->jaccard_permille / 1000.0);
+        output_real(o, "jaccard", i->jaccard_permille / 1000.0);
+    } else {
+        output_null(o, "jaccard");
+    }
+    if (i->has_overwrites) {
+        fprintf(o->ctl->out, "cosine %.2f, ", i->cosine_permille / 1000.0);
+        output_real(o, "cosine", i->cosine_permille / 1000.0);
+    } else {
+        output_null(o, "cosine");
+    }
+}
+
 static void incident_print(struct output *o, const Holdfastpb__Incident *i)
 {
     char time[TIME_SPEC_TEXT_BYTES];
     FILE *out = o->ctl->out;
     const char *state = i->is_resolved ? "resolved" : i->is_ongoing ? "ongoing" : "open";
-    const char *kind = !i->has_overwrites ? "deleted"
-                       : i->has_deletions ? "deleted or overwritten"
-                                          : "overwritten";
     fprintf(out, "%-4" PRIu64 " %-9s %.19sZ  %" PRIu64 " keys %s under \"", i->id, state,
-            time_spec_format(i->first_ms, time), i->keys, kind);
+            time_spec_format(i->first_ms, time), i->keys, kind_of(i));
     text_print_safe(out, slice_of_pb(i->prefix));
     fputs(i->user[0] != '\0' ? "\" by " : "\"", out);
     text_print_safe(out, slice_of_text(i->user));
-    fprintf(out, ", revisions %" PRId64 " to %" PRId64 "\n", i->first_revision, i->last_revision);
+    fprintf(out, ", revisions %" PRId64 " to %" PRId64 "%s\n", i->first_revision, i->last_revision,
+            i->is_alert && !i->is_resolved ? " (ALERT)" : "");
     output_object(o, NULL);
     output_uint(o, "id", i->id);
     output_text(o, "state", state);
-    output_text(o, "kind", kind);
+    output_bool(o, "is_alert", i->is_alert);
+    output_text(o, "kind", kind_of(i));
     output_bytes(o, "prefix", slice_of_pb(i->prefix));
     output_int(o, "first_revision", i->first_revision);
     output_int(o, "last_revision", i->last_revision);
@@ -63,9 +123,43 @@ static void incident_print(struct output *o, const Holdfastpb__Incident *i)
     output_time(o, "last_time", i->last_ms);
     output_text(o, "user", i->user);
     output_uint(o, "keys", i->keys);
-    output_real(o, "jaccard", i->jaccard_permille / 1000.0);
-    output_real(o, "cosine", i->cosine_permille / 1000.0);
+    scores_print(o, i);
+    sample_print(o, i);
     output_close(o);
+}
+
+/* Runs of one job have the same user and kind, and the same prefix or else the same time. */
+static bool is_same_job(const Holdfastpb__Incident *a, const Holdfastpb__Incident *b)
+{
+    return !a->is_resolved && !b->is_resolved && !a->is_ongoing && !b->is_ongoing &&
+           strcmp(a->user, b->user) == 0 && strcmp(kind_of(a), kind_of(b)) == 0 &&
+           (slice_equal(slice_of_pb(a->prefix), slice_of_pb(b->prefix)) ||
+            (a->first_ms <= b->last_ms + SAME_TIME_MS && b->first_ms <= a->last_ms + SAME_TIME_MS));
+}
+
+/* Prints the incidents that resemble the first, unless it resembles an earlier one itself. */
+static void similar_print(struct output *o, const Holdfastpb__IncidentsResponse *list, size_t first)
+{
+    size_t count = 0;
+    for (size_t n = 0; n < list->n_incidents; n++) {
+        if (n == first || !is_same_job(list->incidents[first], list->incidents[n]))
+            continue;
+        if (n < first)
+            return;
+        if (count++ == 0) {
+            fprintf(o->ctl->out,
+                    "These may be one job. To undo them together: holdfastctl undo %" PRIu64,
+                    list->incidents[first]->id);
+            output_list(o, NULL);
+            output_uint(o, NULL, list->incidents[first]->id);
+        }
+        fprintf(o->ctl->out, " %" PRIu64, list->incidents[n]->id);
+        output_uint(o, NULL, list->incidents[n]->id);
+    }
+    if (count > 0) {
+        fputc('\n', o->ctl->out);
+        output_close(o);
+    }
 }
 
 void incidents_print(struct output *o, const Holdfastpb__IncidentsResponse *list)
@@ -78,15 +172,8 @@ void incidents_print(struct output *o, const Holdfastpb__IncidentsResponse *list
     for (size_t i = 0; i < list->n_incidents; i++)
         incident_print(o, list->incidents[i]);
     output_close(o);
-}
-
-void incidents_announce_revert(struct client *client, struct slice prefix, bool is_running)
-{
-    CTL_ARENA(arena);
-    Holdfastpb__IncidentsRequest request = HOLDFASTPB__INCIDENTS_REQUEST__INIT;
-    struct client_error why;
-    request.announces_revert = true;
-    request.revert_prefix = pb_of_slice(prefix);
-    request.revert_ms = is_running ? ANNOUNCEMENT_MS : 0;
-    IGNORE(!client_ask(client, &client_incidents, &request.base, &arena, &why), "see the header");
+    output_list(o, "similar");
+    for (size_t i = 0; i < list->n_incidents; i++)
+        similar_print(o, list, i);
+    output_close(o);
 }

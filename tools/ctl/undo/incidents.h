@@ -17,9 +17,4 @@ const Holdfastpb__Incident *incidents_find(const Holdfastpb__IncidentsResponse *
 
 void incidents_print(struct output *o, const Holdfastpb__IncidentsResponse *list);
 
-/* Tells the detector that the changes under the prefix are neither an incident nor its usual churn,
- * for the next minute or until it is told otherwise. A failure is ignored, since this needs the
- * root role. */
-void incidents_announce_revert(struct client *client, struct slice prefix, bool is_running);
-
 #endif

@@ -24,7 +24,6 @@ static const struct flag dismiss_flag =
 
 enum {
     KEYS_SHOWN = 20,
-    KEYS_PER_ANNOUNCEMENT = 5000,
     ONGOING_MS_MAX = 60000,
     ONGOING_POLL_MS = 250,
     NEARBY_MS = 60000,
@@ -194,17 +193,9 @@ static bool confirm(const struct undo *u, struct ctl_error *ret_error)
 static bool keys_write(struct undo *u, struct ctl_error *ret_error)
 {
     struct undo_plan *p = &u->plan;
-    bool ok = true;
     for (size_t i = 0; i < p->count; i++)
         p->items[i].is_wanted = outcome_of(p, i) == PENDING;
-    for (size_t at = 0; ok && at < p->count; at += KEYS_PER_ANNOUNCEMENT) {
-        incidents_announce_revert(u->client, p->scope.prefix, true);
-        ok = revert_write(u->client, p->items + at, min_u64(p->count - at, KEYS_PER_ANNOUNCEMENT),
-                          ret_error);
-    }
-    if (ok)
-        incidents_announce_revert(u->client, p->scope.prefix, false);
-    return ok;
+    return revert_write(u->client, p->items, p->count, ret_error);
 }
 
 static bool plan_run(struct undo *u, struct undo_period period, struct ctl_error *ret_error)

@@ -1,0 +1,55 @@
+// incidents.js: the Changes view, which lists bulk changes with a sample of each. It needs the root role.
+
+import { call, decode, isDenied, readable } from "./api.js";
+import { h, number, show, timestamp } from "./dom.js";
+
+const POLL_MS = 5000;
+
+const text = (base64) => readable(decode(base64));
+const score = (permille) => ((permille ?? 0) / 1000).toFixed(2);
+const kindOf = (i) => [i.has_deletions && "deleted", i.has_overwrites && "overwritten"].filter(Boolean).join(" or ");
+const isOpen = (i) => !i.is_resolved && !i.is_ongoing;
+
+function sample({ sample: s, is_compacted: isCompacted }) {
+  if (!s) return h("p", { class: "quiet" }, isCompacted ? "No sample: the history has been compacted." : "No sample.");
+  return h("pre", { class: "text" },
+    `Key:    ${text(s.key)}\nBefore: ${text(s.before)}\nAfter:  ${s.is_deleted ? "(deleted)" : text(s.after)}`);
+}
+
+function incident(i, all) {
+  const isAlert = i.is_alert && !i.is_resolved;
+  const runs = all.filter((j) => isOpen(j) && j.user === i.user && j.prefix === i.prefix && kindOf(j) === kindOf(i));
+  const facts = [`Incident ${i.id}`, `revisions ${i.first_revision} to ${i.last_revision}`,
+    (i.jaccard_permille ?? 0) <= 1000 && `Jaccard ${score(i.jaccard_permille)}`,
+    i.has_overwrites && `cosine ${score(i.cosine_permille)}`];
+  return h("details", { class: isAlert ? "finding warn" : "finding", open: isAlert, "data-key": i.id },
+    h("summary", null, `${isAlert ? "Alert: " : ""}${timestamp(Number(i.first_ms ?? 0))}: ${number(Number(i.keys))} keys ` +
+      `${kindOf(i)} under "${text(i.prefix)}"${i.user ? ` by ${i.user}` : ""}` +
+      (i.is_resolved ? " (resolved)" : i.is_ongoing ? " (ongoing)" : "")),
+    h("div", { class: "runbook" }, h("p", null, `${facts.filter(Boolean).join(", ")}.`), sample(i),
+      isOpen(i) && h("p", null, "To undo it: ", h("code", null, `holdfastctl undo ${i.id}`)),
+      isOpen(i) && runs.length > 1 &&
+        h("p", null, "To undo all runs: ", h("code", null, `holdfastctl undo ${runs.map((j) => j.id).join(" ")}`))));
+}
+
+export function open(root) {
+  let isShown = true;
+  let timer;
+  const load = async () => {
+    let content;
+    try {
+      const { incidents = [] } = await call("/v3/holdfast/incidents", { with_samples: true });
+      content = incidents.length === 0 ? h("p", { class: "quiet" }, "None. Bursts that delete or overwrite 20 keys or more appear here.")
+        : h("section", null, incidents.map((i) => incident(i, incidents)).reverse());
+    } catch (error) {
+      content = h("p", { class: "note", role: "alert" }, isDenied(error) ? "This list requires the root role." : error.message);
+    }
+    if (!isShown) return;
+    show(root, h("h1", null, "Bulk changes"), content);
+    timer = setTimeout(load, POLL_MS);
+  };
+  load();
+  return () => { isShown = false; clearTimeout(timer); };
+}
+
+export const title = () => "Bulk changes";
