@@ -332,15 +332,17 @@ def test_restore_honors_dry_run_and_rejects_an_ambiguous_name(saved, backup, tmp
     assert "there is no restore point other" in backup.ctl(*into, "other", check=False)
 
 
-def test_an_incident_holds_back_pruning(saved, backup):
-    node = saved.nodes[0]
-    fill(node, "board/", 30)
-    holdfastctl(saved.endpoints, "del", "", "--prefix")
-    node.wait_for("holdfastctl undo 1").stop()
-    node.start().wait_ready()  # a new leader scans the repository immediately
-    wait_until(lambda: metric(node, "holdfast_archive_seen_timestamp_seconds") > 0)
-    wait_archived(saved)
-    assert "includes an open incident" in backup.ctl("backup", "prune", "--window=1s", "--force")
+def test_an_alert_holds_back_pruning(backup):
+    assert backup.init()[0] == 0
+    with Cluster(1, flags=["--backup-repository", backup.url, "--backup-keys", str(backup.members)]) as cluster:
+        node = cluster.start().nodes[0]
+        fill(node, "board/", 60)  # the first keys of a cluster count as long-lived at once
+        holdfastctl(cluster.endpoints, "del", "board/", "--prefix")
+        node.wait_for("holdfastctl undo 1").stop()
+        node.start().wait_ready()  # a new leader scans the repository immediately
+        wait_until(lambda: metric(node, "holdfast_archive_seen_timestamp_seconds") > 0)
+        wait_archived(cluster)
+        assert "includes an open incident" in backup.ctl("backup", "prune", "--window=1s", "--force")
 
 
 def test_large_values_are_restored_from_before_a_gap(saved, backup):

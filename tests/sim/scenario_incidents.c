@@ -19,11 +19,14 @@ static void expect_incident(struct scenario_run *s, int64_t first, int64_t last)
     for (uint32_t n = 0; n < s->sim->options.node_count && !scenario_has_failed(s); n++) {
         const struct incidents *list = node_incidents(daemon_node(scenario_host(s, n)->daemon));
         const struct incident *i = list->items;
+        uint32_t count = 0; /* the overwrites of scenario_write_bulk may be listed after it */
+        for (uint32_t k = 0; k < list->count; k++)
+            count += i[k].counts[INCIDENT_DELETIONS] > 0;
         scenario_expect(s,
-                        list->count == 1 && i->counts[INCIDENT_KEYS] == KEYS &&
+                        count == 1 && i->counts[INCIDENT_KEYS] == KEYS &&
                             (i->flags & ~(uint32_t)INCIDENT_REPEATED) == INCIDENT_ALERT &&
                             i->extent.first_revision == first && i->extent.last_revision == last,
-                        "node %u has %u incidents, the first with %u keys", n, list->count,
+                        "node %u has %u incidents with deletions, the first with %u keys", n, count,
                         (unsigned)i->counts[INCIDENT_KEYS]);
     }
 }
