@@ -100,8 +100,8 @@ def test_bulk_changes_are_listed_with_a_sample(page):
         holdfastctl(node.endpoint, "del", "board/", "--prefix")
         node.wait_for("holdfastctl undo 1")
         page.open(console(node, "changes"))
-        page.shows("summary", '40 keys deleted under "board/"')
-        page.shows("details", "Before: <b>a post</b>")
+        page.shows("details pre", "Key:    board/00\nBefore: <b>a post</b>\nAfter:  (deleted)")
+        assert page.text("summary").endswith('40 keys deleted under "board/"')
         page.open("about:blank")
 
 

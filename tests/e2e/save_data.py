@@ -75,7 +75,7 @@ def fill_store(node):
         client.compact(150)
         client.send(txn(success=[Put(key=b"board/%d" % i, value=b"post") for i in range(100)]))
         client.delete(b"board/", range_end=b"board0")
-    wait_until(lambda: b" open " in holdfastctl(node.endpoint, "undo").stdout)
+    wait_until(lambda: b'deleted under "board/"' in holdfastctl(node.endpoint, "undo").stdout)
     for command in ("user add root:secret", "user grant-role root root", "user add ann:pass", "role add reader",
                     "role grant-permission reader read key/ --prefix", "user grant-role ann reader"):
         holdfastctl(node.endpoint, *command.split())

@@ -67,7 +67,9 @@ def test_an_archive_of_an_earlier_version_is_continued_and_restored(old):
     url = f"file://{old.directory}/repository"
     is_encrypted = "--encryption-key" in old.flags
     old.flags += ["--backup-repository", url, *[f"--backup-keys={old.directory}/members.keys"] * is_encrypted]
-    assert b"Restored  100 of 100" in holdfastctl(old.start().wait_ready().endpoint, "undo", "1", "--yes").stdout
+    listing = holdfastctl(old.start().wait_ready().endpoint, "undo").stdout.decode()
+    number = next(line.split()[0] for line in listing.splitlines() if 'deleted under "board/"' in line)
+    assert b"Restored  100 of 100" in holdfastctl(old.endpoint, "undo", number, "--yes").stdout
     wait_archived(types.SimpleNamespace(nodes=[old]))
     old.stop()
     for base in layout.bases(url)[1:]:
