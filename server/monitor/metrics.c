@@ -3,276 +3,12 @@
 #include <inttypes.h>
 
 #include "base/log.h"
-#include "rpc/http/grpc.h"
-#include "rpc/http/grpc_codec.h"
-#include "rpc/loop/loop.h"
 #include "rpc/wire/tls.h"
-#include "server/archiver/archives.h"
-#include "server/cluster/blank.h"
-#include "server/cluster/forming.h"
 #include "server/cluster/measure.h"
-#include "server/cluster/spare.h"
-#include "server/lease/rpc.h"
-#include "server/monitor/endpoints.h"
 #include "server/monitor/libraries.h"
 #include "server/monitor/metrics_internal.h"
-#include "server/monitor/process.h"
-#include "server/node/replica/read_pin.h"
-#include "server/node/replica/transition.h"
-#include "server/node/suspend.h"
-#include "server/node/witness.h"
+#include "server/monitor/metrics_values.h"
 #include "server/services/methods.h"
-#include "server/standby/log_sender.h"
-#include "server/standby/standby.h"
-#include "state/members/placement.h"
-
-/* ---- a consistent snapshot of the values ---- */
-
-struct values {
-    struct node_status status;
-    struct node_db_size db;
-    uint64_t spares;
-    struct node_counters node;
-    struct grpc_counters grpc;
-    struct grpc_usage usage;
-    struct loop_counters loop;
-    uint64_t has_leader;
-    uint64_t is_leader;
-    uint64_t is_suspended;
-    uint64_t is_learner;
-    uint64_t is_spare;
-    uint64_t alarm_nospace;
-    uint64_t alarm_moved;
-    uint64_t state_differs;
-    struct lease_rpc_stats lease_rpcs;
-    uint64_t alarm_corrupt;
-    uint64_t disk_us;
-    enum placement_cause degradation;
-    uint64_t disk_low;
-    uint64_t disk_free_bytes;
-    uint64_t old_data_bytes;
-    uint64_t revision;
-    uint64_t compact_revision;
-    uint64_t writes_waiting;
-    uint64_t reads_waiting;
-    uint64_t waiting_max;
-    uint64_t cold_reads;
-    uint64_t jobs_running;
-    uint64_t jobs_refused;
-    uint64_t slow_calls;
-    uint64_t read_waits;
-    uint64_t views_open;
-    uint64_t views_refused;
-    uint64_t snapshots_refused;
-    uint64_t lock_cleanups_refused;
-    uint64_t auth_revision;
-    uint64_t auth_is_known;
-    uint64_t auth_unknown_refused;
-    uint64_t low_disk_aborts;
-    uint64_t read_pins_revoked;
-    uint64_t sessions;
-    uint64_t logins_failed;
-    uint64_t logins_refused;
-    uint64_t logins_waiting;
-    uint64_t password_guesses;
-    uint64_t passwords_refused;
-    struct hub_counters hub;
-    uint64_t watches_max;
-    uint64_t watches_refused;
-    uint64_t memtable_bytes;
-    uint64_t health_passed;
-    uint64_t health_failed;
-    struct audit_counters audit;
-    uint64_t peer_failures;
-    struct archive_status archive;
-    uint64_t archive_behind_us;
-    uint64_t is_standby;
-    uint64_t standby_behind_us;
-    uint64_t standby_silent_us;
-    uint64_t standby_ready;
-    uint64_t standby_follows_member;
-    uint64_t is_promotion_pending, is_switchover_pending, is_unfence_pending;
-    uint64_t timeline_in_doubt;
-    struct log_sender_counters log_sender;
-    uint64_t witness_wanted;
-    uint64_t witness_usable;
-    uint64_t witness_probe_pending;
-    uint64_t witness_in_use;
-    struct node_witness_counters witness;
-    uint64_t archive_base_age_us;
-    uint64_t archive_verification_age_us;
-    uint64_t archive_failed_verification_age_us;
-    uint64_t archive_damage_age_us;
-    struct incidents_open incidents;
-    uint64_t archive_seen_s;
-    struct process_usage process;
-    uint64_t started_s;
-    uint64_t log_lines_dropped;
-};
-
-static void read_alarms(struct values *v, const struct machine_alarms *alarms)
-{
-    uint64_t self = v->status.member_id;
-    v->alarm_nospace = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_NOSPACE);
-    v->alarm_moved = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_MOVED) ||
-                     machine_alarm_is_on(alarms, 0, MACHINE_ALARM_READONLY);
-    v->alarm_corrupt = machine_alarm_is_on(alarms, self, MACHINE_ALARM_CORRUPT);
-    v->disk_low = machine_alarm_is_on(alarms, self, MACHINE_ALARM_DISK);
-}
-
-static void read_incidents(struct values *v, const struct node *node, struct io *io)
-{
-    v->incidents = incidents_open(node_incidents(node), io->ops->wall_ms(io), INCIDENT_WARNING_MS);
-}
-
-static void read_measurements(struct values *v, const struct node *node)
-{
-    struct placement_matrix matrix;
-    node_measure_matrix(node, &matrix);
-    for (uint32_t i = 0; i < matrix.count; i++) {
-        if (matrix.members[i].id != v->status.member_id)
-            continue;
-        v->disk_us = matrix.members[i].disk_us;
-        v->degradation = placement_degradation(&matrix, i);
-    }
-}
-
-static void read_peers(struct values *v, const struct node *node)
-{
-    v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;
-    v->lease_rpcs = node_lease_rpc_stats(node);
-}
-
-/* A standby has the primary's fence too. Without a repository, no leader acts on an order. */
-static void read_orders(struct values *v, const struct monitor *p, const struct node *node)
-{
-    const struct fence *fence = &node_succession(node)->fence;
-    if (p->standby) {
-        const struct standby_status status = standby_status(p->standby);
-        v->is_promotion_pending = status.is_promoted;
-        v->timeline_in_doubt = status.timeline_in_doubt;
-    } else if (node_record_of(node)->state == STATE_PROMOTED) {
-        v->is_promotion_pending = true;
-    } else {
-        v->is_switchover_pending = fence->is_switchover;
-        v->is_unfence_pending = fence->is_lift_requested && p->archive;
-        v->timeline_in_doubt = fence->sent;
-    }
-}
-
-static void read_standby(struct values *v, const struct standby *standby)
-{
-    if (!standby)
-        return;
-    struct standby_status status = standby_status(standby);
-    v->is_standby = true;
-    v->standby_behind_us = status.behind_ms * 1000;
-    v->standby_silent_us = status.silent_ms * 1000;
-    v->standby_ready = status.readiness.state == READINESS_READY;
-    v->standby_follows_member = status.member[0] != '\0';
-}
-
-static void read_witness(struct values *v, const struct node *node)
-{
-    struct node_witness_status status = node_witness_status(node);
-    v->witness_wanted = status.is_wanted;
-    v->witness_usable = status.is_usable;
-    v->witness_probe_pending = status.is_probe_pending;
-    v->witness_in_use = status.is_in_use;
-    v->witness = status.counters;
-}
-
-static void read_archive(struct values *v, const struct archives *archive)
-{
-    if (!archive)
-        return;
-    v->archive = archives_status(archive);
-    v->archive_seen_s = v->archive.seen_ms / 1000;
-    v->archive_behind_us = v->archive.behind_ms * 1000;
-    v->archive_base_age_us = v->archive.base_age_ms * 1000;
-    v->archive_verification_age_us = v->archive.verification_age_ms * 1000;
-    v->archive_failed_verification_age_us = v->archive.failed_verification_age_ms * 1000;
-    v->archive_damage_age_us = v->archive.damage_age_ms * 1000;
-}
-
-static void read_role(struct values *v, struct node *node)
-{
-    const struct membership *members = node_membership(node);
-    const struct membership_member *self = membership_by_id(members, v->status.member_id);
-    v->has_leader = v->status.raft.leader != 0;
-    v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
-    v->is_suspended = node_suspension(node) != NULL;
-    v->is_learner = self && (self->roles & RAFT_LEARNER);
-}
-
-static void read_values(const struct monitor *p, struct values *v)
-{
-    struct node *node = p->api->options.node;
-    const struct machine_state *state = node_machine_state(node);
-    struct node_pending waiting = node_pending(node);
-    *v = (struct values){
-        .status = node_status(node),
-        .spares = node_spares(node)->member_count,
-        .node = node_counters(node),
-        .grpc = *grpc_server_counters(p->gateway.grpc),
-        .usage = grpc_server_usage(p->gateway.grpc),
-        .revision = (uint64_t)state->revision,
-        .compact_revision = (uint64_t)state->compact_revision,
-        .writes_waiting = waiting.writes,
-        .reads_waiting = waiting.reads,
-        .waiting_max = waiting.max,
-        .cold_reads = p->api->cold_reads,
-        .jobs_running = p->api->jobs_running,
-        .jobs_refused = p->api->jobs_refused,
-        .slow_calls = p->api->slow_calls,
-        .read_waits = p->api->read_waits.root.item_count,
-        .views_open = kv_reader_count(node_kv(node)),
-        .views_refused = p->api->views_refused,
-        .snapshots_refused = p->services->snapshots_refused,
-        .lock_cleanups_refused = p->services->lock_cleanups_refused,
-        .auth_revision = api_auth(p->api)->revision,
-        .db = node_db_size(p->api->options.node),
-        .auth_is_known = node_auth_refusal(p->api->options.node) == ETCD_OK,
-        .auth_unknown_refused = p->api->auth_unknown_refused,
-        .low_disk_aborts = p->api->low_disk_aborts,
-        .read_pins_revoked = node_read_pins(node)->revoked,
-        .sessions = p->api->sessions.by_token.count,
-        .logins_failed = p->services->logins_failed,
-        .logins_refused = p->services->logins_refused,
-        .logins_waiting = verifier_waiting(&p->api->verifier),
-        .password_guesses = p->api->verifier.guesses,
-        .passwords_refused = p->services->passwords_refused,
-        .hub = hub_counters(p->services->watches.hub),
-        .watches_max = p->api->options.watches_max,
-        .watches_refused = p->services->watches.refused,
-        .memtable_bytes = kv_memtable_bytes(node_kv(node)),
-        .health_passed = p->probes.health_passed,
-        .health_failed = p->probes.health_failed,
-        .started_s = p->started_s,
-        .log_lines_dropped = log_lines_dropped(),
-    };
-    v->state_differs = node_trust(node) != NODE_TRUSTED;
-    read_incidents(v, node, p->api->options.io);
-    read_alarms(v, node_alarms(node));
-    if (p->loop)
-        v->loop = *p->loop;
-    if (p->api->options.audit)
-        v->audit = *audit_counters(p->api->options.audit);
-    read_role(v, node);
-    v->is_spare = p->joins_as_spare && node_is_blank(node) && node_blank_only_joins(node);
-    read_peers(v, node);
-    if (p->disk_free_bytes && *p->disk_free_bytes >= 0) /* 0 stands for unknown */
-        v->disk_free_bytes = *p->disk_free_bytes > 0 ? (uint64_t)*p->disk_free_bytes : 1;
-    v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
-    read_archive(v, p->archive);
-    read_standby(v, p->standby);
-    read_orders(v, p, node);
-    read_witness(v, node);
-    read_measurements(v, node);
-    v->log_sender = log_sender_counters(p->log_sender);
-    if (p->loop) /* otherwise the process is not this node's own, as in the simulator */
-        v->process = process_usage();
-}
 
 /* ---- the metrics ---- */
 
@@ -287,11 +23,11 @@ enum metric_type {
 struct metric {
     const char *name;
     enum metric_type type;
-    size_t offset; /* in struct values: a uint64_t, or a struct histogram */
+    size_t offset; /* in struct metrics_values: a uint64_t, or a struct histogram */
     const char *help;
 };
 
-#define AT(member) offsetof(struct values, member)
+#define AT(member) offsetof(struct metrics_values, member)
 
 static const struct metric metrics[] = {
     { "etcd_server_has_leader", GAUGE, AT(has_leader), "Whether a leader is known (1 or 0)." },
@@ -382,9 +118,9 @@ static const struct metric metrics[] = {
     { "holdfast_alarm_moved", GAUGE, AT(alarm_moved),
       "Whether the cluster rejects writes after a failover or migration to another cluster." },
     { "holdfast_incidents_open", GAUGE, AT(incidents.count),
-      "Incidents of the last 24 hours that have been neither undone nor dismissed." },
+      "Alerting incidents of the last 24 hours that have been neither undone nor dismissed." },
     { "holdfast_incident_id", GAUGE, AT(incidents.newest_id),
-      "The newest open incident, for holdfastctl undo ID (0 if there is none)." },
+      "The newest alerting incident, for holdfastctl undo ID (0 if there is none)." },
     { "holdfast_incident_checks_total", COUNTER, AT(node.incident_steps),
       "Times that this member, as the leader, examined recent changes for incidents." },
     { "holdfast_incident_skipped_revisions_total", COUNTER, AT(node.incident_skipped),
@@ -670,14 +406,14 @@ static const struct metric metrics[] = {
       "Times the system refused another worker thread." },
 };
 
-static uint64_t value_of(const struct values *v, const struct metric *m)
+static uint64_t value_of(const struct metrics_values *v, const struct metric *m)
 {
     uint64_t value;
     memcpy(&value, (const uint8_t *)v + m->offset, sizeof value);
     return value;
 }
 
-static const struct histogram *histogram_of(const struct values *v, const struct metric *m)
+static const struct histogram *histogram_of(const struct metrics_values *v, const struct metric *m)
 {
     return (const void *)((const uint8_t *)v + m->offset);
 }
@@ -688,7 +424,7 @@ static bool is_time(const struct metric *m)
     return m->type == SECONDS || m->type == AGE;
 }
 
-static void write_value(FILE *out, const struct metric *m, const struct values *v)
+static void write_value(FILE *out, const struct metric *m, const struct metrics_values *v)
 {
     uint64_t value = value_of(v, m);
     if (is_time(m))
@@ -830,7 +566,7 @@ static void write_degradation(FILE *out, enum placement_cause degradation)
 }
 
 static void write_metric(FILE *out, const struct monitor *p, const struct metric *m,
-                         const struct values *v)
+                         const struct metrics_values *v)
 {
     static const char *const types[] = { [COUNTER] = "counter",
                                          [GAUGE] = "gauge",
@@ -854,7 +590,7 @@ static void write_library(FILE *out, const char *name, const char *version)
     fprintf(out, "holdfast_library_info{library=\"%s\",version=\"%s\"} 1\n", name, version);
 }
 
-static void write_identity(FILE *out, const struct monitor *p, const struct values *v)
+static void write_identity(FILE *out, const struct monitor *p, const struct metrics_values *v)
 {
     metrics_write_help(out, "etcd_server_id", "gauge", "Always 1; the label has this member's ID.");
     fprintf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", v->status.member_id);
@@ -934,8 +670,8 @@ static void write_transfers(FILE *out, const struct node_counters *counters)
 
 void metrics_write(const struct monitor *p, FILE *out)
 {
-    struct values v;
-    read_values(p, &v);
+    struct metrics_values v;
+    metrics_values_read(p, &v);
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++)
         write_metric(out, p, &metrics[i], &v);
     write_degradation(out, v.degradation);
@@ -954,8 +690,8 @@ void metrics_write_json(const struct monitor *p, FILE *out)
                                          [RAFT_PRE_CANDIDATE] = "StatePreCandidate",
                                          [RAFT_CANDIDATE] = "StateCandidate",
                                          [RAFT_LEADER] = "StateLeader" };
-    struct values v;
-    read_values(p, &v);
+    struct metrics_values v;
+    metrics_values_read(p, &v);
     fprintf(out, "{\n\"metrics\": {");
     const char *comma = "";
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
@@ -977,14 +713,14 @@ void metrics_write_json(const struct monitor *p, FILE *out)
 bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberStatsResponse *to)
 {
     enum { ROWS = sizeof metrics / sizeof metrics[0] };
-    struct values *v = arena_alloc(a, sizeof *v); /* the response points into it */
+    struct metrics_values *v = arena_alloc(a, sizeof *v); /* the response points into it */
     Holdfastpb__Statistic *stats = arena_alloc(a, ROWS * sizeof *stats);
     Holdfastpb__Histogram *times = arena_alloc(a, ROWS * sizeof *times);
     to->stats = arena_alloc(a, ROWS * sizeof *to->stats);
     to->times = arena_alloc(a, ROWS * sizeof *to->times);
     if (!v || !stats || !times || !to->stats || !to->times)
         return false;
-    read_values(p, v);
+    metrics_values_read(p, v);
     for (size_t i = 0; i < ROWS; i++) {
         char *name = (char *)(uintptr_t)metrics[i].name; /* packing only reads it */
         if (metrics[i].type == HISTOGRAM) {
@@ -1018,10 +754,10 @@ void metrics_log(const struct monitor *p)
     enum { LINE_FIELDS = 20 }; /* so that no line is truncated */
     struct log_field fields[LINE_FIELDS + 1];
     size_t count = 0;
-    struct values v;
+    struct metrics_values v;
     if (!log_is_on(LOG_INFO))
         return;
-    read_values(p, &v);
+    metrics_values_read(p, &v);
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
         uint64_t value = metrics[i].type == HISTOGRAM ? 0 : value_of(&v, &metrics[i]);
         if (is_time(&metrics[i]))

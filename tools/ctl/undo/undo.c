@@ -29,7 +29,6 @@ static const struct flag split_flag =
          "undo key by key the revisions that are too large, or may be range deletions");
 
 enum {
-    ANNOUNCEMENT_INTERVAL_MS = 15000, /* an announcement lasts a minute */
     ONGOING_MS_MAX = 60000,
     ONGOING_POLL_MS = 250,
 };
@@ -39,8 +38,6 @@ struct undo {
     struct client *client;
     struct undo_plan plan;
     struct undo_requests requests;
-    struct slice announced_prefix;
-    uint64_t announcement_due_ms;
 };
 
 /* ---- planning ---- */
@@ -74,33 +71,6 @@ static bool plan_prepare(struct undo *u, struct undo_period period, struct ctl_e
 
 /* ---- reverting ---- */
 
-static enum undo_write units_write(void *owner, const struct undo_unit *units, size_t count,
-                                   int64_t *ret_revision)
-{
-    struct undo *u = owner;
-    if (clock_now_ms() >= u->announcement_due_ms) {
-        incidents_announce_revert(u->client, u->announced_prefix, true);
-        u->announcement_due_ms = clock_now_ms() + ANNOUNCEMENT_INTERVAL_MS;
-    }
-    return undo_units_write(&u->requests, units, count, ret_revision);
-}
-
-/* Returns the longest prefix of all keys that are to be written. */
-static struct slice pending_prefix(const struct undo_plan *p)
-{
-    struct slice prefix = { 0 };
-    for (size_t n = 0; n < p->unit_count; n++) {
-        for (size_t i = 0; p->units[n].verdict == UNDO_PENDING && i < p->units[n].count; i++) {
-            struct slice key = p->units[n].changes[i].key->name;
-            if (prefix.data == NULL)
-                prefix = key;
-            while (!slice_has_prefix(key, prefix))
-                prefix.size--;
-        }
-    }
-    return prefix;
-}
-
 static bool plan_execute(struct undo *u, struct ctl_error *ret_error)
 {
     struct undo_plan *p = &u->plan;
@@ -113,10 +83,8 @@ static bool plan_execute(struct undo *u, struct ctl_error *ret_error)
     /* A compare cannot tell that a key was created and deleted while the operator was reading. */
     if (!ctl_confirm(u->ctl, question, ret_error) || !plan_refresh(u, ret_error))
         return false;
-    u->announced_prefix = pending_prefix(p);
-    if (!undo_execute(p, units_write, u))
+    if (!undo_execute(p, undo_units_write, &u->requests))
         return error_append(&ret_error->cause, "; run the command again to revert the rest");
-    incidents_announce_revert(u->client, u->announced_prefix, false);
     const struct undo_tally done = undo_tally(p);
     if (done.left != planned.left ||
         done.revisions[UNDO_CHANGED_SINCE] != planned.revisions[UNDO_CHANGED_SINCE])
