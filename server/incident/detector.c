@@ -17,7 +17,7 @@ enum {
     BYTES_PER_COST = 256,
     ARENA_BYTES_MAX = 64 << 20,
     SAMPLERS = 256,
-    EXACT_CHANGES = 32,
+    EXACT_CHANGES = BURST_KEYS_MIN,
     SAMPLE_PERIOD = 31, /* a prime, so that clients that take turns are all sampled */
     EXACT_LOOKUPS = 2048,
     PROPOSAL_INTERVAL_MS = 10000,
@@ -139,7 +139,8 @@ bool detector_begin(struct detector *d, const struct machine *m, uint64_t wall_m
     skip_to(d, last - BACKLOG_REVISIONS_MAX);
     d->result = (struct detector_result){ .skipped_revisions = (uint64_t)(d->next.main - wanted) };
     d->read.revision = last;
-    d->replicated = *list;
+    memcpy(&d->replicated, list,
+           offsetof(struct incidents, items) + list->count * sizeof *list->items);
     d->clock = trail->clock;
     d->stamp = 0;
     d->stamp_count = trail_copy(trail, d->next.main, d->stamps);

@@ -48,14 +48,14 @@ static enum noise noise_of(struct slice value)
     struct slice s = sample_of(value);
     size_t invalid = 0, digits = 0, encoded = 0, pairs = s.size * (s.size - 1);
     size_t equal_pairs = histogram_fill(s, histogram) - s.size;
+    if (s.size < 4 || 8 * equal_pairs > pairs)
+        return STRUCTURED;
     for (size_t i = 0, size; i < s.size; i += max_u64(size, 1)) {
         size = utf8_size(slice_of(s.data + i, s.size - i));
         invalid += size == 0;
         digits += isdigit(s.data[i]) != 0;
         encoded += isalnum(s.data[i]) || memchr("+/=", s.data[i], 3);
     }
-    if (s.size < 4 || 8 * equal_pairs > pairs)
-        return STRUCTURED;
     if (6 * invalid >= s.size && 30 * equal_pairs <= max_u64(pairs, 60))
         return RANDOM_BYTES;
     bool is_encoded = s.size >= 16 && encoded == s.size && digits < s.size;
@@ -64,5 +64,8 @@ static enum noise noise_of(struct slice value)
 
 bool similarity_is_destroyed(struct slice old, struct slice new)
 {
-    return old.size > 0 && (new.size == 0 || noise_of(new) > noise_of(old));
+    if (old.size == 0 || new.size == 0)
+        return old.size > 0;
+    enum noise noise = noise_of(new);
+    return noise != STRUCTURED && noise > noise_of(old);
 }
