@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/log.h"
+#include "rpc/http/grpc_codec.h"
 #include "rpc/wire/tls.h"
 #include "server/cluster/measure.h"
 #include "server/monitor/libraries.h"

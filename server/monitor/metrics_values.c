@@ -1,8 +1,6 @@
 #include "server/monitor/metrics_values.h"
 
 #include "base/log.h"
-#include "rpc/http/grpc_codec.h"
-#include "rpc/wire/tls.h"
 #include "server/cluster/blank.h"
 #include "server/cluster/forming.h"
 #include "server/cluster/measure.h"

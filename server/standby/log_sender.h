@@ -53,7 +53,7 @@ struct log_sender_standby {
     uint64_t seen_ms;   /* of that query or its last probe; 0: none */
     uint64_t probed_ms; /* of that probe; 0: none */
     struct readiness_report readiness; /* as of then */
-    bool is_promoting;  /* likewise, and so is the next */
+    bool is_promoting;                 /* likewise, and so is the next */
     uint32_t timeline_in_doubt;
 };
 
