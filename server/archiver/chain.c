@@ -316,6 +316,7 @@ static void verdict_execute(struct archive *a, uint64_t now_ms)
     const struct chain_check *c = &a->chain.check;
     a->chain.now.number = c->head.current.number;
     if (c->needs_notice) {
+        a->chain.now.unsent = c->next.record.number;
         submit(a, succession_send_command(c->next.record.number, a->chain.command));
         return;
     }
@@ -404,7 +405,8 @@ static void order_turn(struct archive *a, uint64_t now_ms)
         wake_at(a, t->order.lapses_ms);
     } else if (fence->is_lift_requested && !a->chain.is_submitting) {
         LOG_WARNF("the request to lift the fence has lapsed, because its command has ended");
-        submit(a, succession_lapse_command(fence->order_index, a->chain.command));
+        uint32_t unsent = a->chain.job.is_running ? 0 : t->unsent;
+        submit(a, succession_lapse_command(fence->order_index, unsent, a->chain.command));
     }
 }
 
@@ -488,6 +490,8 @@ static void on_checked(struct repository_job *job, bool ok)
     uint64_t now_ms = io_now_ms(a->options.io);
     if (archive_leader_term(a) != c->term)
         return;
+    if (c->may_have_stored)
+        t->unsent = 0;
     if (ok)
         t->lacks_keys = error_is_set(&c->keys_error);
     health_update(a, ok, now_ms);

@@ -68,7 +68,8 @@ struct chain_check {
     struct chain_sighting sighting; /* for CHAIN_START_IF_DEAD */
     struct timeline_end end; /* also for CHAIN_SUPERSEDED and _COMPARE: of the current timeline */
     bool has_appended;
-    bool needs_notice; /* `next` was not sent, because fence.sent is not its number yet */
+    bool may_have_stored; /* it has sent `next`, and was not refused */
+    bool needs_notice;    /* `next` was not sent, because fence.sent is not its number yet */
 };
 
 /* What a member knows in one term as leader. */
@@ -99,6 +100,7 @@ struct chain_term {
     uint32_t number;        /* of the current record, at the last check */
     struct order order;     /* the request to lift the fence, or the switchover */
     uint64_t order_index;   /* fence.order_index, as last seen */
+    uint32_t unsent; /* this leader has set fence.sent to this, and no attempt can have stored it */
 };
 
 struct chain {

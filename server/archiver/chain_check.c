@@ -141,7 +141,9 @@ bool chain_check_run(struct chain_check *c, struct heartbeat *heartbeat, struct 
     c->needs_notice = c->is_ordered && c->view.own.fence.sent != c->next.record.number;
     if (c->needs_notice || (c->is_ordered && c->has_lapsed))
         return true;
-    if (!timelines_append(r, &c->next.record, error))
+    bool ok = timelines_append(r, &c->next.record, error);
+    c->may_have_stored = ok || !repository_put_was_refused(r);
+    if (!ok)
         return false;
     c->view.compared = c->next.record.number; /* whoever has won that number has only just begun */
     if (!verdict_find(c, r, error))

@@ -276,6 +276,7 @@ enum machine_err machine_apply_unfence(struct machine_write *w, const Holdfastpb
         fence->is_lift_requested = false;
         fence->supersedes = 0;
         fence->has_lapsed = true;
+        fence->sent = fence->sent == r->number ? 0 : fence->sent;
     } else {
         return MACHINE_OK;
     }
@@ -361,12 +362,13 @@ struct slice succession_send_command(uint32_t number, uint8_t bytes[SUCCESSION_C
     return command_pack(&command, bytes);
 }
 
-struct slice succession_lapse_command(uint64_t order_index,
+struct slice succession_lapse_command(uint64_t order_index, uint32_t unsent,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX])
 {
     Holdfastpb__Unfence unfence = HOLDFASTPB__UNFENCE__INIT;
     unfence.step = HOLDFASTPB__UNFENCE__STEP__LAPSE;
     unfence.order_index = order_index;
+    unfence.number = unsent;
     const Holdfastpb__Command command = PB_COMMAND(UNFENCE, unfence, &unfence);
     return command_pack(&command, bytes);
 }

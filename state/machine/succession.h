@@ -106,8 +106,9 @@ struct slice succession_fence_command(const struct fence_order *order,
 /* Encodes the command that sets fence.sent, if the request to lift the fence is still pending. */
 struct slice succession_send_command(uint32_t number, uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
 
-/* Encodes the command that drops that request, unless it has been renewed after `order_index`. */
-struct slice succession_lapse_command(uint64_t order_index,
+/* Encodes the command that drops that request, unless it has been renewed after `order_index`.
+ * `unsent` is a record that is known not to be in doubt after all, or 0. */
+struct slice succession_lapse_command(uint64_t order_index, uint32_t unsent,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
 
 #endif

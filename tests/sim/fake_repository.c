@@ -321,9 +321,8 @@ static enum repository_err kind_put_commit(struct repository_put *put)
     struct fake_repository *v = fake_repository_of(put->repository);
     const struct sim_host *host = ((const struct handle *)put->repository)->host;
     enum fake_repository_fault fault = trap_check(v, host, put->name);
-    uint32_t number;
-    if (host && path_parse_record(put->name, &number))
-        v->sim->hosts[host->index].record_sent = number;
+    if (host)
+        sim_host_note_put(&v->sim->hosts[host->index], put->name);
     if (fault == FAKE_REPOSITORY_KILL_BEFORE || fault == FAKE_REPOSITORY_DOWN ||
         fault == FAKE_REPOSITORY_FILTERED)
         return unavailable(put->repository);

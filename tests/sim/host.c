@@ -224,6 +224,13 @@ bool __wrap_peer_join_request(const char *url, struct wire_filter *filter,
 
 /* ---- daemon process ---- */
 
+void sim_host_note_put(struct sim_host *h, const char *name)
+{
+    uint32_t number;
+    if (h->daemon && path_parse_record(name, &number))
+        *(daemon_monitor(h->daemon)->standby ? &h->promotion_sent : &h->record_sent) = number;
+}
+
 /* Without an operator, a test requests a promotion once, and this stands for the running command.
  */
 static void on_turn_end(void *owner)

@@ -118,6 +118,7 @@ struct sim_host {
     uint32_t repository_call_us;       /* the latency of each call to it */
     uint32_t lookup_ms;                /* each repository or witness job first waits for DNS */
     bool cannot_list_log;              /* the rest of the repository works for it */
+    uint32_t promotion_sent;           /* like the next, as a standby */
     uint32_t record_sent;              /* the number of the last timeline record that it has put */
     bool is_read_only;                 /* the repository denies its puts */
     bool has_late_puts;                /* its puts time out, and may take effect later */
@@ -191,5 +192,8 @@ void sim_host_on_death(struct sim_host *h);
 
 /* Returns the io of a client host's process, which any number of clients share. */
 struct io *sim_host_io(struct sim_host *h);
+
+/* Sets promotion_sent or record_sent, if the name is that of a timeline record. */
+void sim_host_note_put(struct sim_host *h, const char *name);
 
 #endif

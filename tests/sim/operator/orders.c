@@ -30,20 +30,24 @@ static bool follows_own_record(const struct world_host *h, uint32_t number)
                            : h->world->oracle.has_lost_records;
 }
 
-static void record_check(struct world_host *h, const struct node *node, uint32_t number)
+static void promotion_check(struct world_host *h, uint32_t number)
 {
-    struct world *w = h->world;
-    if (world_is_standby(h) && !is_recent(h, h->promoted_us)) {
-        tally_add(&w->tally, "order: completed after its record had appeared");
-        if (!follows_own_record(h, number))
-            sim_fail(w->sim, "%s sent timeline record %u for an abandoned promotion", h->host->name,
-                     number);
-    } else if (!world_is_standby(h) && node_succession(node)->fence.sent == number &&
-               !node_succession(node)->fence.is_switchover &&
-               !is_recent(h, w->unfenced_us[h->site])) {
-        sim_fail(w->sim, "%s sent timeline record %u for an abandoned `unfence`", h->host->name,
-                 number);
-    }
+    if (number == 0 || is_recent(h, h->promoted_us))
+        return;
+    tally_add(&h->world->tally, "abandoned promotion: completed, since its record had appeared");
+    if (!follows_own_record(h, number))
+        sim_fail(h->world->sim, "%s sent timeline record %u for an abandoned promotion",
+                 h->host->name, number);
+}
+
+/* A cluster also stores records that no operator has asked for. */
+static void unfence_check(struct world_host *h, const struct node *node, uint32_t number)
+{
+    const struct succession *own = node && number != 0 ? node_succession(node) : NULL;
+    if (own && own->fence.sent == number && own->fence.index != 0 && !own->fence.is_switchover &&
+        h->flags.supersedes == 0 && !is_recent(h, h->world->unfenced_us[h->site]))
+        sim_fail(h->world->sim, "%s sent timeline record %u for an abandoned `unfence`",
+                 h->host->name, number);
 }
 
 static void switchover_check(struct world_host *h, const struct node *node)
@@ -64,9 +68,9 @@ void orders_check(struct world *w)
 {
     WORLD_EACH (h, w) {
         const struct node *node = sim_host_node(h->host);
-        if (node && h->host->record_sent != 0)
-            record_check(h, node, h->host->record_sent);
-        h->host->record_sent = 0;
+        promotion_check(h, h->host->promotion_sent);
+        unfence_check(h, node, h->host->record_sent);
+        h->host->promotion_sent = h->host->record_sent = 0;
         switchover_check(h, node);
     }
 }

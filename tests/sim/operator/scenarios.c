@@ -578,9 +578,10 @@ static struct world *begin_unfence_abandoned(struct scenario_run *s, enum world_
 
 static void test_unfence_lapses(struct scenario_run *s)
 {
-    struct world *w =
-        begin_unfence_abandoned(s, s->sim->options.seed % 2 ? WORLD_CUT_OFF : WORLD_HUNG);
+    static const enum world_fault faults[] = { WORLD_CUT_OFF, WORLD_READ_ONLY, WORLD_HUNG };
+    struct world *w = begin_unfence_abandoned(s, faults[s->sim->options.seed % 3]);
     expect_headline(&w->hosts[FIRST], "Pending", false);
+    expect_headline(&w->hosts[FIRST], "In doubt", false);
     world_heal(w);
     end(w, SECOND);
 }

@@ -201,11 +201,11 @@ Test(succession, a_record_stays_in_doubt_after_its_request_has_lapsed)
     unfence(0);
     uint64_t first = applied_index();
     unfence(0);
-    apply(succession_lapse_command(first, bytes));
+    apply(succession_lapse_command(first, 0, bytes));
     cr_assert(state()->fence.is_lift_requested, "it had been repeated");
     apply(succession_send_command(2, bytes));
     uint64_t made = applied_index();
-    apply(succession_lapse_command(state()->fence.order_index, bytes));
+    apply(succession_lapse_command(state()->fence.order_index, 0, bytes));
     cr_assert(!state()->fence.is_lift_requested && state()->fence.has_lapsed);
     apply(succession_send_command(3, bytes));
     cr_assert_eq(state()->fence.sent, 2);
