@@ -63,25 +63,6 @@ groups:
           summary: "the cluster is fenced and rejects clients: another cluster has replaced it"
           runbook: docs/runbook.md#holdfastmoved
 
-      - alert: HoldfastOperationPending
-        expr: |
-          max by (cluster, job, namespace) (
-            holdfast_promotion_pending{job!=""} + holdfast_switchover_pending{job!=""} + holdfast_unfence_pending{job!=""}
-          ) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "a promotion, switchover or unfence has not finished"
-          runbook: docs/runbook.md#holdfastoperationpending
-
-      - alert: HoldfastTimelineRecordInDoubt
-        expr: max by (cluster, job, namespace) (holdfast_timeline_record_in_doubt{job!=""}) > 0
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: "an abandoned promotion or unfence may still take effect"
-          runbook: docs/runbook.md#holdfasttimelinerecordindoubt
-
       - alert: HoldfastSuspended
         expr: |
           max by (cluster, job, namespace) (
@@ -331,6 +312,25 @@ groups:
         annotations:
           summary: "the leader cannot check whether a standby has been promoted"
           runbook: docs/runbook.md#holdfastfencecheckfailing
+
+      - alert: HoldfastOperationPending
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_promotion_pending{job!=""} + holdfast_switchover_pending{job!=""} + holdfast_unfence_pending{job!=""}
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a promotion, switchover or unfence has not finished"
+          runbook: docs/runbook.md#holdfastoperationpending
+
+      - alert: HoldfastTimelineRecordInDoubt
+        expr: max by (cluster, job, namespace) (holdfast_timeline_record_in_doubt{job!=""}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "an abandoned promotion or unfence may still take effect"
+          runbook: docs/runbook.md#holdfasttimelinerecordindoubt
 
       - alert: HoldfastIncident
         expr: max by (cluster, job, namespace) (holdfast_incident_id{job!=""}) > 0

@@ -601,7 +601,7 @@ static void seed_reader(fuzz_seed_fn *add, void *owner)
     fuzz_put_u8(&writer, 0);
     for (uint64_t index = 4; index <= 6; index++)
         put_frame(peer_encode_log_query(&(struct peer_log_query){
-            CLUSTER, { 2, index }, "http://a:1", true, false, { 9, 2 }, { 0 } }));
+            CLUSTER, { 2, index }, "http://a:1", true, false, { 9, 2 }, true, 3, { 0 } }));
     put_frame(
         peer_encode_log_response(&(struct peer_log_response){ .refusal = "no" }, FRAME_BYTES_MAX));
     seed_end(add, owner, "reader");

@@ -615,8 +615,15 @@ Test(peer_codec, decoders_survive_corrupt_input)
     struct raft_msg msg = append_of(&entries, (struct raft_pos){ 2, 10 });
     decode_corrupted(peer_encode_raft(&msg, FRAME_MAX), &prng);
     decode_corrupted(
-        peer_encode_log_query(&(struct peer_log_query){
-            7, { 2, 10 }, "http://a:1", true, true, { 9, 2 }, { .state = READINESS_READY } }),
+        peer_encode_log_query(&(struct peer_log_query){ 7,
+                                                        { 2, 10 },
+                                                        "http://a:1",
+                                                        true,
+                                                        true,
+                                                        { 9, 2 },
+                                                        true,
+                                                        3,
+                                                        { .state = READINESS_READY } }),
         &prng);
     struct peer_hello hello = hello_sample();
     decode_corrupted(peer_encode_hello(&hello, "go away", PEER_REJECTION_TEMPORARY), &prng);

@@ -132,7 +132,7 @@ static struct peer_out *join_of(const char *url, const char *second_url)
 static struct peer_out *log_query_of(const char *url)
 {
     return peer_encode_log_query(
-        &(struct peer_log_query){ 7, { 3, 1 }, url, false, false, { 0 }, { 0 } });
+        &(struct peer_log_query){ .cluster_id = 7, .after = { 3, 1 }, .peer_url = url });
 }
 
 static void expect_anonymous(const Holdfastpb__Hello *hello)

@@ -151,7 +151,7 @@ Test(peer_log, needs_a_url_that_can_be_dialled)
 Test(peer_log, a_reader_may_send_nothing_until_its_response)
 {
     struct peer_hello hello = standby->options.self;
-    const struct peer_log_query first = { 7, { 3, 1 }, own_url, false, false, { 0 } };
+    const struct peer_log_query first = { .cluster_id = 7, .after = { 3, 1 }, .peer_url = own_url };
     hello.to_member_id = member->id;
     peer_rig_add(member, standby);
     struct peer_out *second_frames[] = { peer_encode_log_query(&first), peer_encode_ping(),

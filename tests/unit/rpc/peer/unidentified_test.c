@@ -124,8 +124,9 @@ static void expect_member_accepted(struct peer_rig_raw *raw)
     expect_response(raw, peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY));
 }
 
-static const struct peer_log_query log_query = { 7,     { 3, 1 }, "http://127.0.0.1:1",
-                                                 false, false,    { 0 } };
+static const struct peer_log_query log_query = { .cluster_id = 7,
+                                                 .after = { 3, 1 },
+                                                 .peer_url = "http://127.0.0.1:1" };
 
 /* Connects from this host, authenticates as a log reader, and returns the connection. */
 static struct peer_rig_raw *authenticate_from(uint32_t from)
