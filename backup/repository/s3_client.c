@@ -382,8 +382,9 @@ static enum s3_err try_once(struct s3_client *c, const struct s3_call *call,
     }
     response->status = (int)got.status;
     response->size = got.size;
-    response->is_uncertain |= got.status >= 500;
-    return response_check(c, &got);
+    enum s3_err result = response_check(c, &got);
+    response->is_uncertain |= got.status >= 500 && result != S3_E_FULL;
+    return result;
 }
 
 /* Backs off with jitter, so that members do not retry in lockstep. Sleeps in short steps, to notice
