@@ -65,6 +65,8 @@ static bool is_ours(struct s3_repository *r, const struct s3_put *put, const str
     return put_id != NULL && strcmp(put_id, put->put_id) == 0;
 }
 
+static bool may_write(struct s3_put *put);
+
 /* Sends the request that creates the object. */
 static enum repository_err object_make(struct s3_put *put, const struct s3_key *key,
                                        struct s3_call *call)
@@ -80,9 +82,10 @@ static enum repository_err object_make(struct s3_put *put, const struct s3_key *
         if (is_done)
             return REPOSITORY_OK;
         /* Some servers check the existing object's lock before they evaluate the condition. */
-        bool is_taken = call->if_absent && err == S3_E_DENIED && s3_object_is_locked(r, key);
-        if (is_taken)
+        const struct error why = r->base.error;
+        if (call->if_absent && err == S3_E_DENIED && s3_object_is_locked(r, key) && may_write(put))
             return REPOSITORY_E_EXISTS;
+        r->base.error = why;
         /* A refusal says nothing about an earlier attempt whose response was lost. */
         return response.is_uncertain && (err == S3_E_DENIED || err == S3_E_FULL)
                    ? REPOSITORY_E_UNAVAILABLE
@@ -225,6 +228,21 @@ static void upload_abort(struct s3_put *put)
     if (s3_query_add(&parameters, "uploadId", put->upload_id))
         IGNORE(s3_call(r->client, &call, &response),
                "the bucket's lifecycle rules clean up otherwise");
+}
+
+/* Tests the permission without storing anything, by starting an upload next to the object. */
+static bool may_write(struct s3_put *put)
+{
+    struct s3_put test = { .base = put->base };
+    memcpy(test.put_id, put->put_id, sizeof test.put_id);
+    char *last = test.base.name + strlen(test.base.name) - 1;
+    *last = *last == '_' ? '-' : '_';
+    const struct s3_key key =
+        s3_key_of((struct s3_repository *)put->base.repository, test.base.name);
+    if (upload_begin(&test, &key) != REPOSITORY_OK)
+        return false;
+    upload_abort(&test);
+    return true;
 }
 
 void s3_put_free(struct repository_put *base)

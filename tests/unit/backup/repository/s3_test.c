@@ -236,17 +236,33 @@ Test(repository_s3, reads_the_default_lock_period_of_the_bucket)
 /* A server may report AccessDenied for a locked object instead of PreconditionFailed. */
 Test(repository_s3, a_denied_put_over_a_locked_object_reports_that_it_exists)
 {
-    for (int exists = 0; exists < 2; exists++) {
-        const struct http_step steps[] = {
-            { .expected = { "PUT" }, .response = "403 No", .body = ERROR("AccessDenied") },
-            { .expected = { "HEAD" },
-              .response =
-                  exists ? "200 OK\r\nx-amz-object-lock-retain-until-date: 9026-01-01T00:00:00Z"
-                         : "404 No" },
-            { .expected = { 0 } }
-        };
-        begin(steps);
-        cr_assert_eq(put(), exists ? REPOSITORY_E_EXISTS : REPOSITORY_E_DENIED);
+    static const char locked[] =
+        "200 OK\r\nx-amz-object-lock-retain-until-date: 9026-01-01T00:00:00Z";
+    const struct http_step denied = { .expected = { "PUT" },
+                                      .response = "403 Forbidden",
+                                      .body = ERROR("AccessDenied") };
+    const struct {
+        struct http_step steps[5];
+        enum repository_err err;
+    } rows[] = {
+        { { denied, { .expected = { "HEAD" }, .response = "404 Not Found" } },
+          REPOSITORY_E_DENIED },
+        { { denied,
+            { .expected = { "HEAD" }, .response = locked },
+            { .expected = { "POST", "uploads=" },
+              .response = "200 OK",
+              .body = "<UploadId>7</UploadId>" },
+            { .expected = { "DELETE", "uploadId=7" }, .response = "204 No Content" } },
+          REPOSITORY_E_EXISTS },
+        /* The credentials may not write at all. */
+        { { denied,
+            { .expected = { "HEAD" }, .response = locked },
+            { .expected = { "POST" }, .response = denied.response, .body = denied.body } },
+          REPOSITORY_E_DENIED },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        begin(rows[i].steps);
+        cr_assert_eq(put(), rows[i].err, "row %zu: %s", i, repository_error(repository));
         end();
     }
 }
