@@ -56,6 +56,12 @@ uint32_t timelines_next(const struct timeline_head *head, uint32_t known);
 bool timelines_append(struct repository *r, const struct timeline_record *record,
                       struct error *error) MUST_USE;
 
+/* Likewise for an operator's order, which another thread withdraws by clearing *may_send. Sets
+ * *ret_is_in_doubt unless the record has certainly not been stored, and never will be. */
+bool timelines_append_while(struct repository *r, const struct timeline_record *record,
+                            const atomic_bool *may_send, bool *ret_is_in_doubt, struct error *error)
+    MUST_USE;
+
 /* How far a timeline is known to go. */
 struct timeline_end {
     struct raft_pos pos;

@@ -24,6 +24,7 @@ struct repository {
     bool has_refused_removal;
     bool was_cold;
     bool was_refused;
+    const atomic_bool *may_send; /* NULL: always; a kind reads it before it repeats a put */
 };
 
 struct repository_put {

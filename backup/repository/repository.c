@@ -273,6 +273,11 @@ enum repository_err repository_get_whole(struct repository *repository, const ch
     return REPOSITORY_OK;
 }
 
+void repository_may_send_set(struct repository *repository, const atomic_bool *may_send)
+{
+    repository->may_send = may_send;
+}
+
 bool repository_put_was_refused(const struct repository *repository)
 {
     return repository->was_refused;

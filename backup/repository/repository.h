@@ -17,6 +17,8 @@
 #ifndef BACKUP_REPOSITORY_REPOSITORY_H
 #define BACKUP_REPOSITORY_REPOSITORY_H
 
+#include <stdatomic.h>
+
 #include "base/assert.h"
 #include "base/error.h"
 #include "base/slice.h"
@@ -105,6 +107,10 @@ enum repository_err repository_put(struct repository *repository, const char *na
  * randomized, so a retry after any other error should pass the same bytes. */
 enum repository_err repository_create(struct repository *repository, const char *name,
                                       struct slice bytes) MUST_USE;
+
+/* A put that has failed is repeated only while this flag is set. Borrowed; initially NULL: always.
+ */
+void repository_may_send_set(struct repository *repository, const atomic_bool *may_send);
 
 /* Whether the last repository_create has certainly stored nothing, and never will. After any
  * other failure, such as a timeout, the object may appear at any later time. */

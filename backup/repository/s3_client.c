@@ -414,6 +414,11 @@ static bool credentials_are_new(struct s3_client *c)
     return are_new;
 }
 
+static bool may_retry(const struct s3_call *call)
+{
+    return call->may_retry == NULL || atomic_load(call->may_retry);
+}
+
 enum s3_err s3_call(struct s3_client *c, const struct s3_call *call,
                     struct s3_response *ret_response)
 {
@@ -425,9 +430,11 @@ enum s3_err s3_call(struct s3_client *c, const struct s3_call *call,
     enum s3_err err = try_once(c, call, signed_request, ret_response);
     for (int try = 1; err == S3_E_UNAVAILABLE && try < TRIES && clock_now_ms() < until_ms; try++) {
         pause_before(try, c->is_cancelled);
+        if (!may_retry(call))
+            break;
         err = try_once(c, call, signed_request, ret_response);
     }
-    if (err == S3_E_DENIED && credentials_are_new(c))
+    if (err == S3_E_DENIED && credentials_are_new(c) && may_retry(call))
         err = try_once(c, call, signed_request, ret_response);
     free(signed_request);
     return err;

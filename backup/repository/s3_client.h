@@ -52,12 +52,13 @@ void s3_client_close(struct s3_client *client); /* accepts NULL */
 
 struct s3_call {
     const char *method;
-    const char *key;    /* of the object; "": the bucket itself */
-    const char *query;  /* built with s3_query_add, sorted by name; NULL: none */
-    const char *range;  /* "bytes=0-9"; NULL: all */
-    const char *put_id; /* stored as object metadata, for s3_put_id; NULL: none */
-    bool if_absent;     /* only if no object has this key */
-    uint32_t lock_days; /* object lock for the new object; 0: the bucket's default */
+    const char *key;              /* of the object; "": the bucket itself */
+    const char *query;            /* built with s3_query_add, sorted by name; NULL: none */
+    const char *range;            /* "bytes=0-9"; NULL: all */
+    const char *put_id;           /* stored as object metadata, for s3_put_id; NULL: none */
+    bool if_absent;               /* only if no object has this key */
+    uint32_t lock_days;           /* object lock for the new object; 0: the bucket's default */
+    const atomic_bool *may_retry; /* NULL: always */
     struct slice body;
     uint8_t *to; /* receives the response body */
     size_t capacity;

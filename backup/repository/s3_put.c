@@ -73,6 +73,7 @@ static enum repository_err object_make(struct s3_put *put, const struct s3_key *
 {
     struct s3_repository *r = (struct s3_repository *)put->base.repository;
     struct s3_response response;
+    call->may_retry = r->base.may_send;
     call->if_absent = put->base.mode == REPOSITORY_IF_ABSENT;
     enum s3_err err = s3_call(r->client, call, &response);
     if (err != S3_OK) {

@@ -506,7 +506,7 @@ static void on_checked(struct repository_job *job, bool ok)
         t->seek_ms = now_ms + ARCHIVE_SCAN_MS;
     if (c->beats && ok)
         t->heartbeat_ms = c->began_ms + heartbeat_interval_ms(a);
-    if (c->beats && t->is_current)
+    if (c->beats && (t->is_current || c->holds_lease))
         t->lease_ms = c->began_ms + a->options.heartbeat_timeout_ms - heartbeat_interval_ms(a);
     bool owes_heartbeat = t->is_current && !t->was_current;
     t->was_current |= t->is_current;
@@ -563,6 +563,7 @@ static void check_begin(struct archive *a, uint64_t now_ms)
     const struct succession *own = &c->view.own;
     c->kept = a->chain.kept;
     c->is_ordered = is_lift_ordered(a);
+    c->may_send = true;
     successor_describe(a, &c->next, &c->view);
     c->beats = t->was_current && !t->lacks_keys && (own->lineage.unrecorded == 0 || !decides(a)) &&
                c->view.has_timeline && own->fence.index == 0 && now_ms >= t->heartbeat_ms;
@@ -669,8 +670,8 @@ void chain_turn(struct archive *a, uint64_t now_ms)
     term_update(a, now_ms);
     if (c->now.term != 0 && decides(a))
         order_turn(a, now_ms);
-    if (c->job.is_running && !is_lift_ordered(a))
-        c->check.has_lapsed = true;
+    if (c->check.is_ordered && !is_lift_ordered(a))
+        c->check.may_send = false;
     if (c->now.term == 0 || divergence_turn(a) || terms_skip(a, now_ms))
         return;
     waiver_update(a, now_ms);

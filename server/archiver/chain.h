@@ -55,7 +55,7 @@ struct chain_check {
     bool seeks_lost;             /* it looks for a later timeline without a record */
     struct chain_sighting dead;  /* this has not changed for its timeout */
     bool is_ordered;             /* the operator has requested the record */
-    atomic_bool has_lapsed;      /* that request; the loop may set this while the job runs */
+    atomic_bool may_send;        /* the loop clears this, even while the job runs, if that lapses */
     uint64_t term;
     uint64_t began_ms;
     /* Results. */
@@ -68,6 +68,7 @@ struct chain_check {
     struct chain_sighting sighting; /* for CHAIN_START_IF_DEAD */
     struct timeline_end end; /* also for CHAIN_SUPERSEDED and _COMPARE: of the current timeline */
     bool has_appended;
+    bool holds_lease;     /* the cluster was current, and only the operator wants another record */
     bool may_have_stored; /* it has sent `next`, and was not refused */
     bool needs_notice;    /* `next` was not sent, because fence.sent is not its number yet */
 };

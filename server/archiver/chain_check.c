@@ -139,11 +139,11 @@ bool chain_check_run(struct chain_check *c, struct heartbeat *heartbeat, struct 
     if (!record_make(c, r, error))
         return false;
     c->needs_notice = c->is_ordered && c->view.own.fence.sent != c->next.record.number;
-    if (c->needs_notice || (c->is_ordered && c->has_lapsed))
+    c->holds_lease = c->verdict == CHAIN_CONFIRM && c->is_ordered &&
+                     c->head.current.number == c->view.own.lineage.timeline;
+    if (c->needs_notice)
         return true;
-    bool ok = timelines_append(r, &c->next.record, error);
-    c->may_have_stored = ok || !repository_put_was_refused(r);
-    if (!ok)
+    if (!timelines_append_while(r, &c->next.record, &c->may_send, &c->may_have_stored, error))
         return false;
     c->view.compared = c->next.record.number; /* whoever has won that number has only just begun */
     if (!verdict_find(c, r, error))

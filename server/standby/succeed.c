@@ -211,11 +211,9 @@ static bool send_run(struct repository_job *job)
 {
     struct standby *s = job->options.owner;
     struct timeline_head head;
-    if (!s->doubt.may_send)
-        return true;
-    bool ok = timelines_append(job->repository, &s->successor.record, &job->error);
-    s->doubt.was_sent = ok || !repository_put_was_refused(job->repository);
-    if (!ok || !head_read(s, &head))
+    if (!timelines_append_while(job->repository, &s->successor.record, &s->doubt.may_send,
+                                &s->doubt.was_sent, &job->error) ||
+        !head_read(s, &head))
         return false;
     s->is_recorded = is_stored(s, &head.current);
     return true;

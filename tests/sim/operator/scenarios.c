@@ -586,6 +586,16 @@ static void test_unfence_lapses(struct scenario_run *s)
     end(w, SECOND);
 }
 
+static void test_unfence_keeps_lease(struct scenario_run *s)
+{
+    struct world *w = begin(s, true);
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_FILTERED, "/timelines/");
+    command_unfence(&w->hosts[FIRST], 0, DECISION_MS);
+    scenario_expect(s, oracle_is_live(&w->oracle, DECISION_MS * 1000), "writes have paused");
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_HEALTHY, "");
+    end(w, FIRST);
+}
+
 static void test_unfence_in_doubt(struct scenario_run *s)
 {
     bool is_cancelled = s->sim->options.seed % 2;
@@ -758,6 +768,8 @@ const struct scenario scenarios_of_operators[] = {
       test_switch_abandoned, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "unfence-lapses", "an abandoned `unfence` does not depose the successor later",
       test_unfence_lapses, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "unfence-keeps-lease", "a cluster keeps its lease while it cannot store an unneeded record",
+      test_unfence_keeps_lease, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "unfence-in-doubt", "its record completes it if it appears, unless the successor is first",
       test_unfence_in_doubt, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "demoted-alone", "`standby lost` omits what a demoted member has from an earlier epoch",

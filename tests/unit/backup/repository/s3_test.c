@@ -69,6 +69,19 @@ Test(repository_s3, slow_retries_while_the_server_is_busy)
     end();
 }
 
+Test(repository_s3, a_put_is_not_repeated_once_it_is_unwanted)
+{
+    static const struct http_step steps[] = { { .expected = { "PUT" }, .response = "503 Busy" },
+                                              { .expected = { 0 } } };
+    static atomic_bool may_send;
+    begin(steps);
+    repository_may_send_set(repository, &may_send);
+    cr_assert_eq(put(), REPOSITORY_E_UNAVAILABLE);
+    cr_assert_not_null(strstr(repository_error(repository), "503"), "%s",
+                       repository_error(repository));
+    end();
+}
+
 /* The server stores the object, but the response is lost. The retry fails because the object
  * exists, and its x-amz-meta-mark header shows whether it is ours. */
 Test(repository_s3, recognizes_its_own_object_after_a_lost_response)
