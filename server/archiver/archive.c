@@ -242,7 +242,7 @@ static uint64_t restorable_until_ms(const struct archive *a, const struct replic
 }
 
 /* The time is from another machine's clock, and 0 would mean that there is no failure. */
-static uint64_t failure_age_ms(uint64_t found_ms, uint64_t now_ms)
+static uint64_t age_ms(uint64_t found_ms, uint64_t now_ms)
 {
     return now_ms > found_ms ? now_ms - found_ms : 1;
 }
@@ -255,10 +255,12 @@ static void verifications_describe(const struct archive *a, uint64_t now_ms,
         now_ms > a->verified_ms)
         status->verification_age_ms = now_ms - a->verified_ms;
     if (a->damage.latest.depth != DEPTH_NONE)
-        status->failed_verification_age_ms = failure_age_ms(a->damage.latest.found_ms, now_ms);
+        status->failed_verification_age_ms = age_ms(a->damage.latest.found_ms, now_ms);
     if (a->damage.count > 0)
-        status->damage_age_ms = failure_age_ms(damage_ranges_found_ms(&a->damage), now_ms);
-    status->restore_ms = a->ship.expected.restore_ms;
+        status->damage_age_ms = age_ms(damage_ranges_found_ms(&a->damage), now_ms);
+    status->restore_ms = a->ship.expected.drill.restore_ms;
+    if (status->restore_ms != 0)
+        status->drill_age_ms = age_ms(a->ship.expected.drill.wall_ms, now_ms);
 }
 
 struct archive_status archive_status(const struct archive *a)

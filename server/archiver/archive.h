@@ -59,6 +59,7 @@ struct archive_status {
     uint64_t failed_verification_age_ms; /* leader only: of the latest state (damage.h); 0: none */
     uint64_t damage_age_ms; /* leader only: of damage anywhere in the history; 0: none */
     uint64_t restore_ms;    /* leader only: the duration of the last drill; 0: unknown */
+    uint64_t drill_age_ms;  /* likewise, the time since then */
     uint64_t unpruned_s;    /* leader only: for how long expired files have accumulated */
     /* of the last operation; "": it succeeded, or this member is not the leader */
     const char *last_error;

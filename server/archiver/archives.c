@@ -188,7 +188,7 @@ struct archive_status archives_status(const struct archives *all)
     uint64_t unpruned_s = worst.unpruned_s;
     uint64_t failed_ms = worst.failed_verification_age_ms;
     uint64_t damage_ms = worst.damage_age_ms;
-    uint64_t restore_ms = worst.restore_ms;
+    uint64_t restore_ms = worst.restore_ms, drill_age_ms = worst.drill_age_ms;
     for (size_t i = 1; i < all->count; i++) {
         struct archive_status status = archive_status(all->items[i]);
         counters_add(&counters, &status.counters);
@@ -198,6 +198,7 @@ struct archive_status archives_status(const struct archives *all)
         failed_ms = max_u64(failed_ms, status.failed_verification_age_ms);
         damage_ms = max_u64(damage_ms, status.damage_age_ms);
         restore_ms = max_u64(restore_ms, status.restore_ms);
+        drill_age_ms = max_u64(drill_age_ms, status.drill_age_ms);
         if (fence_error[0] == '\0')
             fence_error = status.fence_error;
         if (status.behind_ms > worst.behind_ms ||
@@ -212,6 +213,7 @@ struct archive_status archives_status(const struct archives *all)
     worst.failed_verification_age_ms = failed_ms;
     worst.damage_age_ms = damage_ms;
     worst.restore_ms = restore_ms;
+    worst.drill_age_ms = drill_age_ms;
     return worst;
 }
 

@@ -47,6 +47,11 @@ enum ship_step {
 };
 
 /* scan.c */
+struct drill_record {
+    uint64_t wall_ms; /* 0: none is known */
+    uint64_t restore_ms;
+};
+
 struct scan_target {
     struct replication_slot slot; /* the position that the repository should have reached */
     uint64_t last_index;          /* of the log, to find scan_result.ahead; 0: it is not needed */
@@ -55,21 +60,21 @@ struct scan_target {
     uint64_t scan_count;          /* scans that this leader has completed */
     bool updates_hold;            /* the scan stores incident_ms as META_INCIDENT */
     uint64_t incident_ms;
-    uint64_t verified_ms; /* the last scan's, with which restore_ms was read */
-    uint64_t restore_ms;
+    uint64_t verified_ms; /* the last scan's, with which `drill` was read */
+    struct drill_record drill;
 };
 
 struct scan_result {
     bool has_timeline; /* it exists and can be continued; otherwise see `why` */
     struct error why;
-    struct segment last;    /* the newest segment up to the slot, or the timeline's start */
-    struct segment ahead;   /* a later one, near the end of the log or beyond; last.index 0: none */
-    bool is_complete;       /* no segment has been lost since the last scan */
-    bool has_base;          /* a base backup at least as recent as the slot's */
-    struct base base;       /* the newest base backup; pos.index 0: none */
-    uint64_t due_ms;        /* meta_prune_due_ms; 0: this scan did not look */
-    uint64_t verified_ms;   /* time of the last verification, or the timeline's start */
-    uint64_t restore_ms;    /* the duration of the last drill; 0: unknown */
+    struct segment last;  /* the newest segment up to the slot, or the timeline's start */
+    struct segment ahead; /* a later one, near the end of the log or beyond; last.index 0: none */
+    bool is_complete;     /* no segment has been lost since the last scan */
+    bool has_base;        /* a base backup at least as recent as the slot's */
+    struct base base;     /* the newest base backup; pos.index 0: none */
+    uint64_t due_ms;      /* meta_prune_due_ms; 0: this scan did not look */
+    uint64_t verified_ms; /* time of the last verification, or the timeline's start */
+    struct drill_record drill;
     bool has_damage_record; /* it could be read, or there is none */
     struct damage_record damage;
 };

@@ -143,16 +143,15 @@ static uint64_t verification_time_find(struct repository *r, const struct timeli
 }
 
 /* Only a new verification record can be that of a new drill. */
-static uint64_t restore_time_find(struct repository *r, const struct timeline_id *id,
-                                  const struct scan_target *expected, uint64_t verified_ms)
+static struct drill_record drill_find(struct repository *r, const struct timeline_id *id,
+                                      const struct scan_target *expected, uint64_t verified_ms)
 {
-    uint64_t drilled_ms, restore_ms;
+    struct drill_record d;
     if (verified_ms == expected->verified_ms)
-        return expected->restore_ms;
-    return verification_find_drill(r, id, &drilled_ms) == REPOSITORY_OK && drilled_ms > 0 &&
-                   verification_read(r, id, drilled_ms, &restore_ms) == REPOSITORY_OK
-               ? restore_ms
-               : 0;
+        return expected->drill;
+    bool is_found = verification_find_drill(r, id, &d.wall_ms) == REPOSITORY_OK && d.wall_ms > 0 &&
+                    verification_read(r, id, d.wall_ms, &d.restore_ms) == REPOSITORY_OK;
+    return is_found ? d : (struct drill_record){ 0 };
 }
 
 static void verifications_find(struct repository *r, const struct timeline_record *timeline,
@@ -160,7 +159,7 @@ static void verifications_find(struct repository *r, const struct timeline_recor
 {
     found->verified_ms = verification_time_find(r, timeline);
     if (found->verified_ms != timeline->began_ms)
-        found->restore_ms = restore_time_find(r, &timeline->id, expected, found->verified_ms);
+        found->drill = drill_find(r, &timeline->id, expected, found->verified_ms);
     found->has_damage_record =
         damage_load(r, timeline->id.cluster_id, &found->damage) == REPOSITORY_OK;
 }

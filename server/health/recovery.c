@@ -149,8 +149,8 @@ static void disks_judge(const struct check *c, struct health_recovery *r)
 {
     const struct health *h = c->health;
     const Holdfastpb__BackupStats *b = leader_backup(h);
-    if (b && b->restore_ms != 0 && b->verification_age_ms != 0)
-        r->shown_ms = b->verification_age_ms;
+    if (b && b->restore_ms != 0)
+        r->shown_ms = b->drill_age_ms;
     if (h->lacks_archive) {
         answer(r, HEALTH_FAILED, "no archive is configured");
     } else if (!b) {
@@ -167,7 +167,8 @@ static void disks_judge(const struct check *c, struct health_recovery *r)
     } else {
         r->loss_ms = SHIP_MS + b->behind_ms;
         r->time_ms = b->restore_ms != 0 ? b->restore_ms : HEALTH_UNKNOWN_MS;
-        if (r->shown_ms <= HEALTH_VERIFICATION_AGE_MS_MAX)
+        if (b->restore_ms != 0 && b->verification_age_ms != 0 &&
+            b->verification_age_ms <= HEALTH_VERIFICATION_AGE_MS_MAX)
             answer(r, HEALTH_OK, "restore the backup");
         else
             answer(r, HEALTH_WARNING, "run `holdfastctl backup drill` to test a restore");

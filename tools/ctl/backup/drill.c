@@ -91,7 +91,8 @@ static bool drill(struct source *s, struct output *o, struct damage_check *damag
     if (error_is_set(&s->catalog.fallback))
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "a base backup is damaged, so the restore depended on an older one");
-    source_record_verification(s, took.responded_ms);
+    if (plan.recovery_target.kind == RECOVERY_TARGET_LATEST) /* others may avoid the damage */
+        source_record_verification(s, took.responded_ms);
     return true;
 }
 

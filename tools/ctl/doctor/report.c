@@ -119,7 +119,7 @@ static const struct {
         "sync_p99_us", "rtt_p99_us", "cpu_us", "store_bytes", "pause_us" } },
     { &holdfastpb__backup_stats__descriptor,
       { "restorable_ms", "behind_ms", "base_age_ms", "verification_age_ms",
-        "failed_verification_age_ms", "restore_ms" } },
+        "failed_verification_age_ms", "restore_ms", "drill_age_ms" } },
     { &holdfastpb__tls_stats__descriptor,
       { "clients", "peers", "clients_ca", "peers_ca", "clients_crl", "peers_crl" } },
     { &holdfastpb__certificate_stats__descriptor, { "days_left", "is_due", "is_critical" } },

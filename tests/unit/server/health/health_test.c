@@ -682,6 +682,9 @@ Test(health, losing_all_disks_needs_a_tested_backup)
     cr_assert_eq(report.recoveries[HEALTH_DISASTER_DISKS].shown_ms, HEALTH_UNKNOWN_MS);
     backup->restore_ms = 7000;
     cr_assert_eq(expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_OK, "restore")->time_ms, 7000);
+    backup->drill_age_ms = 5 * DAY_MS;
+    cr_assert_eq(expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_OK, "restore")->shown_ms,
+                 5 * DAY_MS);
     backup->verification_age_ms = 7 * DAY_MS + 1;
     expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_WARNING, "backup drill");
     backup->error = text("access denied");
