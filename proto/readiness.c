@@ -29,6 +29,7 @@ Holdfastpb__Readiness readiness_encode(const struct readiness_report *report)
     pb.behind_ms = report->behind_ms;
     pb.failover_ms = report->failover_ms;
     pb.term = report->term;
+    pb.group_size = report->group_size;
     pb.is_streaming = report->is_streaming;
     pb.is_archive_silent = report->is_archive_silent;
     return pb;
@@ -44,6 +45,7 @@ struct readiness_report readiness_decode(const Holdfastpb__Readiness *pb)
                                       .behind_ms = pb->behind_ms,
                                       .failover_ms = pb->failover_ms,
                                       .term = pb->term,
+                                      .group_size = pb->group_size,
                                       .is_streaming = pb->is_streaming,
                                       .is_archive_silent = pb->is_archive_silent };
 }

@@ -38,6 +38,7 @@ struct readiness_report {
     uint64_t behind_ms;     /* since it last caught up with its source */
     uint64_t failover_ms;   /* an estimate for `standby promote` */
     uint64_t term;          /* of its last applied entry */
+    uint32_t group_size;    /* including itself */
     bool is_streaming;      /* its source is a member, not the archive */
     bool is_archive_silent; /* server/standby/silence.h */
 };

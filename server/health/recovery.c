@@ -94,6 +94,18 @@ static uint64_t failover_loss_ms(const struct health *h, const struct readiness_
     return SHIP_MS + standby->behind_ms + (standby->is_streaming ? 0 : backup->behind_ms);
 }
 
+/* A standby's last check may be a minute old, and others of its group may have failed since. Which
+ * standbys form a group is not known here. */
+static bool may_lack_group(const struct health *h, uint32_t group_size)
+{
+    size_t ready = 0, silent = 0;
+    for (const struct health_standby *s = h->standbys; s < h->standbys + h->standby_count; s++) {
+        ready += s->readiness.state == READINESS_READY;
+        silent += s->readiness.state == READINESS_UNCHECKED;
+    }
+    return ready <= group_size / 2 && silent >= group_size - group_size / 2;
+}
+
 /* A silent repository is normal once the cluster is lost. Until then, it may be the wrong one. */
 static struct health_recovery failover_judge(const struct health *h, const struct health_standby *s,
                                              struct health_recovery r)
@@ -105,6 +117,8 @@ static struct health_recovery failover_judge(const struct health *h, const struc
                "standby %s %s", s->address, readiness_text(report->state));
     } else if (epoch_of(report->term) != epoch_of(h->view->term)) {
         answer(&r, HEALTH_FAILED, "standby %s follows another timeline", s->address);
+    } else if (may_lack_group(h, report->group_size)) {
+        answer(&r, HEALTH_UNKNOWN, "standby %s may lack a majority of its group", s->address);
     } else if (report->is_archive_silent && h->leader) {
         answer(&r, HEALTH_UNKNOWN, "the cluster does not write to the repository of standby %s",
                s->address);

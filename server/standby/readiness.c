@@ -244,6 +244,7 @@ struct readiness_report readiness_report(const struct readiness *r)
     enum readiness_state state = readiness_judge(r, &why);
     return (struct readiness_report){
         .state = state,
+        .group_size = config->group->member_count,
         .unready_ms = state == READINESS_READY ? 0 : now_ms - r->ready_ms,
         .passed_age_ms = r->has_passed ? now_ms - r->passed_ms : UINT64_MAX,
         .failover_ms = CONFIRM_MS + FAILOVER_JOBS * r->job_ms + r->lease_ms +

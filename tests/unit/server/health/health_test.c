@@ -658,6 +658,14 @@ Test(health, losing_the_region_needs_a_standby_that_is_known_to_be_ready)
     expect_recovery(HEALTH_DISASTER_REGION, HEALTH_UNKNOWN, "has not reported");
 }
 
+Test(health, a_passed_check_does_not_outweigh_the_silence_of_the_group)
+{
+    add_polling_standby("https://s1:2380")->group_size = 2;
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_OK, "s1:2380");
+    add_polling_standby("https://s2:2380")->state = READINESS_UNCHECKED;
+    expect_recovery(HEALTH_DISASTER_REGION, HEALTH_UNKNOWN, "may lack a majority");
+}
+
 Test(health, an_unfit_standby_fails_once_that_lasts_and_no_other_is_ready)
 {
     Holdfastpb__Readiness *standby = add_polling_standby("https://s1:2380");
