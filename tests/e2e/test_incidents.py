@@ -54,14 +54,6 @@ def test_bulk_changes_are_listed_and_only_alerts_warn():
         assert metric(follower, "holdfast_incident_id") == 0
 
 
-def test_the_listing_suggests_undoing_the_parts_of_a_job_together():
-    with Cluster(1) as cluster:
-        node = cluster.start().nodes[0]
-        with Rpc(node) as rpc:
-            delete(rpc, fill(rpc, b"rows/") + fill(rpc, b"index/"))
-        wait_until(lambda: b"holdfastctl undo 1 2\n" in holdfastctl(node.endpoint, "undo").stdout)
-
-
 def test_an_alert_holds_back_automatic_compaction():
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]

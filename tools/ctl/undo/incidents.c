@@ -7,7 +7,7 @@
 #include "base/utf8.h"
 #include "tools/ctl/cli/text.h"
 
-enum { SAMPLE_BYTES_SHOWN = 40, SAME_TIME_MS = 10000 };
+enum { SAMPLE_BYTES_SHOWN = 40 };
 
 Holdfastpb__IncidentsResponse *incidents_get(struct client *client, uint64_t resolves,
                                              struct arena *arena, struct ctl_error *ret_error)
@@ -128,40 +128,6 @@ static void incident_print(struct output *o, const Holdfastpb__Incident *i)
     output_close(o);
 }
 
-/* Runs of one job have the same user and kind, and the same prefix or else the same time. */
-static bool is_same_job(const Holdfastpb__Incident *a, const Holdfastpb__Incident *b)
-{
-    return !a->is_resolved && !b->is_resolved && !a->is_ongoing && !b->is_ongoing &&
-           strcmp(a->user, b->user) == 0 && strcmp(kind_of(a), kind_of(b)) == 0 &&
-           (slice_equal(slice_of_pb(a->prefix), slice_of_pb(b->prefix)) ||
-            (a->first_ms <= b->last_ms + SAME_TIME_MS && b->first_ms <= a->last_ms + SAME_TIME_MS));
-}
-
-/* Prints the incidents that resemble the first, unless it resembles an earlier one itself. */
-static void similar_print(struct output *o, const Holdfastpb__IncidentsResponse *list, size_t first)
-{
-    size_t count = 0;
-    for (size_t n = 0; n < list->n_incidents; n++) {
-        if (n == first || !is_same_job(list->incidents[first], list->incidents[n]))
-            continue;
-        if (n < first)
-            return;
-        if (count++ == 0) {
-            fprintf(o->ctl->out,
-                    "These may be one job. To undo them together: holdfastctl undo %" PRIu64,
-                    list->incidents[first]->id);
-            output_list(o, NULL);
-            output_uint(o, NULL, list->incidents[first]->id);
-        }
-        fprintf(o->ctl->out, " %" PRIu64, list->incidents[n]->id);
-        output_uint(o, NULL, list->incidents[n]->id);
-    }
-    if (count > 0) {
-        fputc('\n', o->ctl->out);
-        output_close(o);
-    }
-}
-
 void incidents_print(struct output *o, const Holdfastpb__IncidentsResponse *list)
 {
     output_line(o, "%s\n",
@@ -171,9 +137,5 @@ void incidents_print(struct output *o, const Holdfastpb__IncidentsResponse *list
     output_list(o, "incidents");
     for (size_t i = 0; i < list->n_incidents; i++)
         incident_print(o, list->incidents[i]);
-    output_close(o);
-    output_list(o, "similar");
-    for (size_t i = 0; i < list->n_incidents; i++)
-        similar_print(o, list, i);
     output_close(o);
 }

@@ -299,9 +299,11 @@ static void repairs_find(struct undo_plan *p)
             struct undo_change *c = &p->changes[i];
             if (c->unit != UNDO_NONE && !unit_is_left(&p->units[c->unit]))
                 continue;
+            const struct undo_change *top = &p->changes[c->key->top];
+            bool has_lost_lease = top->unit != UNDO_NONE && top->after.lease != c->before.lease;
             c->is_back = c->key->is_back =
                 change_is_wanted(p, c) &&
-                (c->key->is_back || state_restores(p->changes[c->key->top].after, c->before));
+                (c->key->is_back || (state_restores(top->after, c->before) && !has_lost_lease));
         }
     }
     for (size_t n = 0; n < p->unit_count; n++) {
@@ -311,6 +313,28 @@ static void repairs_find(struct undo_plan *p)
             is_back = u->changes[i].is_back;
         if (is_back)
             u->verdict = UNDO_DONE;
+    }
+}
+
+/* A revert no longer counts once later writes have repeated the unit's deletions and overwrites. */
+static void repeats_find(struct undo_plan *p)
+{
+    for (struct undo_unit *u = p->units; u < p->units + p->unit_count; u++) {
+        const struct undo_change *repeat = NULL, *c = u->changes;
+        for (; u->verdict == UNDO_DONE && c < u->changes + u->count; c++) {
+            const struct undo_change *top = c->key->top != UNDO_NONE ? &p->changes[c->key->top] : c;
+            if (!c->before.exists)
+                continue;
+            if (top <= c || top->unit != UNDO_NONE || !state_restores(top->after, c->after) ||
+                state_restores(top->after, c->before))
+                break;
+            repeat = top;
+        }
+        if (repeat != NULL && c == u->changes + u->count) {
+            u->verdict = UNDO_CHANGED_SINCE;
+            u->blocked_key = repeat->key;
+            u->blocking_revision = repeat->revision;
+        }
     }
 }
 
@@ -355,6 +379,7 @@ enum undo_err undo_plan_make(struct undo_plan *p, undo_range_check_fn *check, vo
         }
     }
     repairs_find(p);
+    repeats_find(p);
     return UNDO_OK;
 }
 

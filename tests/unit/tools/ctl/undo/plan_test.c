@@ -303,6 +303,17 @@ static size_t losses_count(bool excuses_vanished)
     return count;
 }
 
+/* Whether a key that undo has brought back was deleted again. Other values never recur. */
+static bool has_repeated_loss(void)
+{
+    for (size_t k = 0; k < KEYS; k++)
+        for (int64_t r = 1; r < top_of(k) && m.writes[top_of(k)].after[k].value == 0; r++)
+            if (m.writes[r].is_selected && m.writes[r].changes[k] && !m.writes[r].stands[k] &&
+                m.writes[r].after[k].value == 0)
+                return true;
+    return false;
+}
+
 static void model_begin(uint64_t seed)
 {
     m.seed = seed;
@@ -337,7 +348,7 @@ Test(undo_plan, matches_a_model_of_transactions_among_good_writes)
         m.is_disturbed = false;
         bool ok = undo_run();
         check_nothing_is_revertible();
-        CHECK(ok ? losses_count(true) == 0 : losses_count(false) > 0);
+        CHECK(ok ? losses_count(true) == 0 : losses_count(false) > 0 || has_repeated_loss());
         int64_t revision = m.revision;
         CHECK(undo_run() == ok && m.revision == revision);
         successes += ok;
@@ -367,6 +378,10 @@ static const struct row {
     /* A write that does more than revert is a good one, and stays. */
     { "Ja1 Ja2 Aa1b7", "CD" },
     { "Ja1b1 Ja0c1 Aa9", "CC" },
+    /* The loss was reverted, and has happened again. */
+    { "Ja-b- Aa0b0 Aa-b-", "C" },
+    { "Ja1 Aa0 Aa1", "C" },
+    { "Ja1 Aa0 Aa2", "D" },
     /* The keys were repaired one by one. */
     { "Ja1b1 Ja2 Aa0 Ab0", "DD" },
     { "Ja1 Aa5 Ja6 Aa0", "DC" },
