@@ -34,6 +34,7 @@ bool unfinished_begin(struct unfinished *u, const char *member_dir, struct error
         return error_set(error, "cannot create %.200s: %s", path, strerror(-fd));
     io->ops->file_close(io, fd);
     memcpy(u->path, path, sizeof path);
+    snprintf(u->member_dir, sizeof u->member_dir, "%s", member_dir);
     return true;
 }
 
@@ -53,6 +54,14 @@ static bool has_data(const char *member_dir, struct node_record *r)
 {
     int err = record_load_in(plain_files_io(), AT_FDCWD, member_dir, r);
     return err == -ENOENT ? layout_has_etcd_data(member_dir) : err != 0 || !record_is_blank(r);
+}
+
+void unfinished_keep(const struct unfinished *u)
+{
+    struct node_record *r = u->path[0] != '\0' ? malloc(sizeof *r) : NULL;
+    if (r != NULL && has_data(u->member_dir, r))
+        unfinished_end(u, false);
+    free(r);
 }
 
 static bool has_dir(const char *parent, const char *name)
@@ -86,11 +95,12 @@ bool unfinished_check(const char *member_dir, bool has_source, struct error *err
     if (!is_blank)
         IGNORE(rmdir(marker), "it normally does not exist");
     else if (access(marker, F_OK) == 0)
-        return error_set(error,
-                         "a restore into this data directory was interrupted, or is still running. "
-                         "Run the same `holdfastctl restore` or `snapshot restore` again. To start "
-                         "without that data instead, run `rm -rf %.300s %.300s`",
-                         marker, next);
+        return error_set(
+            error,
+            "a restore into this data directory has failed, was interrupted, or is still running. "
+            "Run the same `holdfastctl restore` or `snapshot restore` again. To start "
+            "without that data instead, run `rm -rf %.300s %.300s`",
+            marker, next);
     return !has_build ||
            error_set(error,
                      "this node was interrupted while it restored its data from a repository, and "

@@ -191,6 +191,9 @@ def test_a_member_does_not_start_empty_after_an_interrupted_restore(saved, backu
     node.flags += ["--initial-cluster", f"default={node.peer_url}"]
     restore = ["restore", "--data-dir", node.data_dir, "--initial-cluster", f"default={node.peer_url}",
                "--initial-advertise-peer-urls", node.peer_url]
+    assert run([HOLDFASTCTL, *restore, "--repository", "exec:false"], check=False).returncode == 1
+    assert node.start().wait_exit() == 4
+    os.rmdir(f"{node.member_dir}.restoring")
     killed = run(["sh", "-c", 'RESTORE=$$ exec "$@"', "sh", HOLDFASTCTL, *restore,
                   "--repository", "exec:kill -9 $RESTORE; :"], check=False)
     assert killed.returncode == -9

@@ -276,7 +276,7 @@ static enum ctl_exit run_restore(struct ctl *ctl)
               source_open(&s, ctl, &error) && name_check(&s, &error) &&
               data_dir_check(&s, &error) && restore(&s, &unfinished, &error);
     if (!ok)
-        unfinished_end(&unfinished, false);
+        unfinished_keep(&unfinished);
     source_close(&s);
     if (ok && !ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
         ok = services_run(&services, ctl->out, "restore",
