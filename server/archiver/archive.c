@@ -241,7 +241,7 @@ static uint64_t restorable_until_ms(const struct archive *a, const struct replic
     return waiting_ms < now_ms ? waiting_ms : now_ms; /* allow for clock skew */
 }
 
-/* The time is from another machine's clock, and 0 would mean that there is no failure. */
+/* The time is from another machine's clock, and 0 would mean that there is none. */
 static uint64_t age_ms(uint64_t found_ms, uint64_t now_ms)
 {
     return now_ms > found_ms ? now_ms - found_ms : 1;

@@ -11,7 +11,8 @@ import pytest
 
 from harness import layout
 from harness.backup import Backup, add_base_backup, copy_archive, fill, wait_archived
-from harness.cluster import HOLDFASTCTL, STOPPED, Cluster, Node, free_ports, holdfastctl, run, status, wait_until
+from harness.cluster import (HOLDFASTCTL, STOPPED, Cluster, Node, free_ports, holdfastctl, revision_of, run, status,
+                             wait_until)
 from harness.faults import Rpc
 from harness.metrics import metric
 
@@ -184,6 +185,21 @@ def test_a_failed_drill_stands_until_a_drill_passes(saved, backup):
     for manifest in layout.manifests(backup.root):
         manifest.write_bytes(manifest.read_bytes()[:100])
     assert "Unresolved: the latest state failed" in backup.ctl("backup", "drill", check=False)
+
+
+def test_a_damaged_header_is_not_taken_for_a_wrong_key(saved, backup):
+    path = layout.row_files(backup.root)[0]
+    content = bytearray(path.read_bytes())
+    content[60] ^= 2
+    path.write_bytes(content)
+    assert "Unresolved: the latest state failed" in backup.ctl("backup", "drill", check=False)
+
+
+def test_only_a_drill_of_the_latest_state_counts_as_a_verification(saved, backup):
+    backup.ctl("backup", "drill", f"--revision={revision_of(saved.endpoints)}")
+    assert not list(backup.root.glob("*/*/verifications"))
+    backup.ctl("backup", "drill")
+    assert list(backup.root.glob("*/*/verifications"))
 
 
 def test_a_member_does_not_start_empty_after_an_interrupted_restore(saved, backup):
@@ -498,7 +514,7 @@ def test_a_forged_backup_is_not_accepted(saved, backup, tmp_path):
                           ([], b"the backup is signed")):
             out = run([HOLDFASTCTL, *words, "--repository", forged.url, *keys], check=False)
             assert out.returncode == 1 and why in out.stderr, (words, keys, out)
-    assert not (tmp_path / "restored").exists()
+    assert os.listdir(tmp_path / "restored") == ["member.restoring"]
     output = backup.ctl("backup", "verify", "--allow-unverified", keys=no_signer)
     assert "Warning: signatures are not checked" in output and "(not authenticated)" in output
     assert "authenticated" not in backup.ctl("backup", "verify")
