@@ -231,19 +231,18 @@ static void upload_abort(struct s3_put *put)
                "the bucket's lifecycle rules clean up otherwise");
 }
 
-/* Tests the permission without storing anything, by starting an upload next to the object. */
+/* Tests the permission without storing anything, with an upload that it never completes. */
 static bool may_write(struct s3_put *put)
 {
-    struct s3_put test = { .base = put->base };
+    struct s3_put test = { .base = put->base, .parts = buffer_growable(2 * PART_TEXT_BYTES) };
     memcpy(test.put_id, put->put_id, sizeof test.put_id);
     char *last = test.base.name + strlen(test.base.name) - 1;
     *last = *last == '_' ? '-' : '_';
-    const struct s3_key key =
-        s3_key_of((struct s3_repository *)put->base.repository, test.base.name);
-    if (upload_begin(&test, &key) != REPOSITORY_OK)
-        return false;
-    upload_abort(&test);
-    return true;
+    bool ok = part_put(&test) == REPOSITORY_OK;
+    if (test.upload_id[0] != '\0')
+        upload_abort(&test);
+    buffer_done(&test.parts);
+    return ok;
 }
 
 void s3_put_free(struct repository_put *base)

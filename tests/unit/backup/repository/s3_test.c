@@ -255,7 +255,7 @@ Test(repository_s3, a_denied_put_over_a_locked_object_reports_that_it_exists)
                                       .response = "403 Forbidden",
                                       .body = ERROR("AccessDenied") };
     const struct {
-        struct http_step steps[5];
+        struct http_step steps[6];
         enum repository_err err;
     } rows[] = {
         { { denied, { .expected = { "HEAD" }, .response = "404 Not Found" } },
@@ -265,6 +265,7 @@ Test(repository_s3, a_denied_put_over_a_locked_object_reports_that_it_exists)
             { .expected = { "POST", "uploads=" },
               .response = "200 OK",
               .body = "<UploadId>7</UploadId>" },
+            { .expected = { "PUT", "partNumber=1" }, .response = "200 OK\r\nETag: e" },
             { .expected = { "DELETE", "uploadId=7" }, .response = "204 No Content" } },
           REPOSITORY_E_EXISTS },
         /* The credentials may not write at all. */
