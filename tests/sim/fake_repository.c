@@ -230,6 +230,12 @@ bool fake_repository_has_prefix(const struct fake_repository *v, const char *pre
     return object_has_prefix(v, object_seek(v, prefix), prefix);
 }
 
+const struct sim_host *fake_repository_writer(const struct fake_repository *v, const char *name)
+{
+    const struct object *object = object_find(v, name);
+    return object ? object->writer : NULL;
+}
+
 static void objects_grow(struct object **objects, size_t count, size_t *capacity)
 {
     if (count < *capacity)

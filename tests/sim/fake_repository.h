@@ -96,6 +96,9 @@ uint64_t fake_repository_delay_take(struct fake_repository *fake_repository);
 struct object_path fake_repository_name(const struct fake_repository *fake_repository,
                                         const char *part, size_t skipped);
 bool fake_repository_has_prefix(const struct fake_repository *fake_repository, const char *prefix);
+/* Returns the host that has stored an object, or NULL if there is no such object. */
+const struct sim_host *fake_repository_writer(const struct fake_repository *fake_repository,
+                                              const char *name);
 size_t fake_repository_objects(const struct fake_repository *fake_repository);
 /* Remove an existing object, or flip one of its bits. The offset wraps around. */
 void fake_repository_remove(struct fake_repository *fake_repository, const char *name);

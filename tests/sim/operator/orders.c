@@ -1,6 +1,6 @@
 /* An order ends with its command (server/archiver/order.h): no timeline record is sent for one that
  * was abandoned long ago, and an abandoned switchover does not leave the cluster fenced. */
-#include "backup/format/fetch.h"
+#include "backup/format/object_path.h"
 #include "server/archiver/order.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
@@ -18,16 +18,14 @@ static bool is_recent(const struct world_host *h, uint64_t ordered_us)
            now_us < h->resumed_us + RESUME_US;
 }
 
-/* A promotion whose record has appeared may need another, for the entries that came in between. */
+/* A promotion whose record has appeared may need another, for the entries that came in between. The
+ * name in the record would not identify a host that runs with another's flags. */
 static bool follows_own_record(const struct world_host *h, uint32_t number)
 {
-    struct timeline_record record;
-    struct error error;
-    struct repository *r = fake_repository_reader_open(h->world->sim->fake_repository);
-    enum fetch_err err = fetch_record(r, h->world->oracle.cluster_id, number - 1, &record, &error);
-    repository_close(r);
-    return err == FETCH_OK ? strcmp(record.writer, h->host->name) == 0
-                           : h->world->oracle.has_lost_records;
+    const struct world *w = h->world;
+    const struct sim_host *writer = fake_repository_writer(
+        w->sim->fake_repository, path_record(w->oracle.cluster_id, number - 1).text);
+    return writer ? writer == h->host : w->oracle.has_lost_records;
 }
 
 static void promotion_check(struct world_host *h, uint32_t number)
