@@ -49,6 +49,9 @@ struct repository_kind {
     enum repository_err (*put_write)(struct repository_put *put, struct slice bytes);
     enum repository_err (*put_commit)(struct repository_put *put); /* does not free */
     void (*put_free)(struct repository_put *put);                  /* discards an uncommitted put */
+    /* NULL: a put reaches the store as it is written, so two open ones overlap. */
+    void (*put_overlapping)(struct repository *repository, const char *name,
+                            enum repository_err ret_errs[2]);
 
     enum repository_err (*get)(struct repository *repository, const char *name, uint64_t offset,
                                uint8_t *to, size_t size, struct repository_got *ret_got);
@@ -67,6 +70,8 @@ struct repository_kind {
 
 extern const struct repository_kind repository_file_kind;
 extern const struct repository_kind repository_s3_kind;
+extern const struct repository_kind repository_gcs_kind;
+extern const struct repository_kind repository_azure_kind;
 extern const struct repository_kind repository_exec_kind;
 
 /* Sets the error, and returns err. */

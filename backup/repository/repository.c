@@ -7,9 +7,8 @@
 #include "backup/repository/kind.h"
 
 static const struct repository_kind *const kinds[] = {
-    &repository_file_kind,
-    &repository_s3_kind,
-    &repository_exec_kind,
+    &repository_file_kind,  &repository_s3_kind,   &repository_gcs_kind,
+    &repository_azure_kind, &repository_exec_kind,
 };
 
 enum { FIRST_GET_BYTES = 1 << 20 }; /* a log segment is rarely larger */
@@ -208,6 +207,30 @@ enum repository_err repository_put(struct repository *repository, const char *na
         return repository_put_commit(put);
     repository_put_abort(put);
     return err;
+}
+
+void repository_put_overlapping(struct repository *repository, const char *name,
+                                enum repository_err ret_errs[2])
+{
+    struct repository_put *first = NULL;
+    ret_errs[0] = ret_errs[1] = check(repository, name);
+    if (ret_errs[0] == REPOSITORY_OK && repository->kind->put_overlapping != NULL) {
+        repository->kind->put_overlapping(repository, name, ret_errs);
+        return;
+    }
+    enum repository_err err = repository_put_begin(repository, name, REPOSITORY_IF_ABSENT, &first);
+    if (err == REPOSITORY_OK)
+        err = repository_put_write(first, slice_of_text("first"));
+    if (err != REPOSITORY_OK) {
+        repository_put_abort(first);
+        ret_errs[0] = ret_errs[1] = err;
+        return;
+    }
+    ret_errs[1] = repository_put(repository, name, REPOSITORY_IF_ABSENT, slice_of_text("second"));
+    const struct error why = repository->error;
+    ret_errs[0] = repository_put_commit(first);
+    if (ret_errs[0] == REPOSITORY_E_EXISTS)
+        repository->error = why;
 }
 
 /* ---- get ---- */

@@ -1,9 +1,11 @@
 /* repository.h: an object store outside the cluster.
  *
  * A URL selects the back end; repository.c lists the kinds:
- *   file:///srv/backup   a directory on a local or network file system
- *   s3://bucket/prefix   a bucket on S3 or an S3-compatible server
- *   exec:COMMAND         anything else, through an external command
+ *   file:///srv/backup         a directory on a local or network file system
+ *   s3://bucket/prefix         a bucket on S3 or an S3-compatible server
+ *   gs://bucket/prefix         a bucket on Google Cloud Storage
+ *   azblob://container/prefix  a container on Azure Blob Storage
+ *   exec:COMMAND               anything else, through an external command
  * Names look like relative paths: "cluster/timeline/log/0001.seg". An object appears atomically,
  * and is durable once the call that stores it returns REPOSITORY_OK.
  *
@@ -126,6 +128,14 @@ enum repository_err repository_put_begin(struct repository *repository, const ch
 enum repository_err repository_put_write(struct repository_put *put, struct slice bytes) MUST_USE;
 enum repository_err repository_put_commit(struct repository_put *put) MUST_USE;
 void repository_put_abort(struct repository_put *put); /* accepts NULL */
+
+/* Tests whether REPOSITORY_IF_ABSENT is atomic, with two puts of a name that must be new. The first
+ * is held open while the second runs, which exposes a store that evaluates the condition before it
+ * has received the body. Takes a few seconds at most, unless the store hangs. Sets the result of
+ * each put; repository_error describes one that has failed with anything but REPOSITORY_E_EXISTS.
+ */
+void repository_put_overlapping(struct repository *repository, const char *name,
+                                enum repository_err ret_errs[2]);
 
 /* ---- reading ---- */
 

@@ -1,36 +1,33 @@
-/* s3.h: declarations shared by s3.c and s3_put.c. */
+/* s3.h: the parts of the S3 service (s3.c), whose contracts are in bucket.h. */
 #ifndef BACKUP_REPOSITORY_S3_H
 #define BACKUP_REPOSITORY_S3_H
 
-#include "backup/repository/kind.h"
-#include "backup/repository/s3_client.h"
+#include "backup/repository/bucket.h"
+#include "backup/repository/s3_credentials.h"
 
-struct s3_repository {
-    struct repository base;
-    struct s3_client *client;
-    char prefix[REPOSITORY_NAME_BYTES_MAX]; /* "" or ends with a slash */
-    uint32_t lock_days;                     /* for new objects; 0: the bucket's default */
+struct s3_bucket {
+    struct bucket base;
+    char region[64];
+    bool is_path_style; /* the bucket's name is in the path rather than in the host name */
+    uint32_t lock_days; /* for new objects; 0: the bucket's default */
+    struct credentials credentials;
 };
 
-struct s3_key {
-    char text[S3_KEY_BYTES_MAX];
-};
+/* ---- s3_request.c ---- */
 
-struct s3_key s3_key_of(const struct s3_repository *r, const char *name);
-
-/* Reports the client's error. */
-enum repository_err s3_fail(struct s3_repository *r, enum s3_err err, const char *verb,
-                            const char *name);
+bool s3_request_make(struct bucket *b, const struct bucket_call *call,
+                     struct bucket_request *request);
+enum repository_err s3_refusal_read(struct bucket *b, const struct exchange_response *response);
+enum repository_err s3_stat(struct bucket *b, const char *key, struct bucket_stat *ret_stat);
 
 /* Whether the object exists and is still protected by object lock. */
-bool s3_object_is_locked(struct s3_repository *r, const struct s3_key *key);
+bool s3_is_locked(struct bucket *b, const char *key);
 
 /* ---- s3_put.c ---- */
 
-enum repository_err s3_put_begin(struct repository *repository, const char *name,
-                                 enum repository_mode mode, struct repository_put **ret_put);
-enum repository_err s3_put_write(struct repository_put *base, struct slice bytes);
-enum repository_err s3_put_commit(struct repository_put *base);
-void s3_put_free(struct repository_put *base);
+enum repository_err s3_put_whole(struct bucket_put *put);
+enum repository_err s3_put_part(struct bucket_put *put);
+enum repository_err s3_put_last(struct bucket_put *put);
+void s3_put_abort(struct bucket_put *put);
 
 #endif

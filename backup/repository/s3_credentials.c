@@ -4,11 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-const char *s3_getenv(const char *name)
-{
-    const char *value = getenv(name);
-    return value != NULL && value[0] != '\0' ? value : NULL;
-}
+#include "backup/repository/token.h"
 
 /* ---- credentials files ---- */
 
@@ -69,7 +65,7 @@ static bool profile_read(struct credentials *c, FILE *file, const char *profile)
 
 static bool file_find(struct credentials *c, const char *path, struct error *error)
 {
-    const char *profile = s3_getenv("AWS_PROFILE");
+    const char *profile = token_getenv("AWS_PROFILE");
     profile = profile != NULL ? profile : "default";
     FILE *file = fopen(path, "re");
     if (file == NULL)
@@ -86,9 +82,9 @@ static bool file_find(struct credentials *c, const char *path, struct error *err
 /* *ret_is_set is false if the environment has no credentials at all. */
 static bool environment_find(struct credentials *c, bool *ret_is_set, struct error *error)
 {
-    const char *key_id = s3_getenv("AWS_ACCESS_KEY_ID");
-    const char *secret = s3_getenv("AWS_SECRET_ACCESS_KEY");
-    const char *token = s3_getenv("AWS_SESSION_TOKEN");
+    const char *key_id = token_getenv("AWS_ACCESS_KEY_ID");
+    const char *secret = token_getenv("AWS_SECRET_ACCESS_KEY");
+    const char *token = token_getenv("AWS_SESSION_TOKEN");
     *ret_is_set = key_id != NULL || secret != NULL;
     if (key_id == NULL || secret == NULL)
         return error_set(error, "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
@@ -109,10 +105,10 @@ bool credentials_find(struct credentials *ret_credentials, const char *file, str
         return true;
     if (is_set)
         return false;
-    file = s3_getenv("AWS_SHARED_CREDENTIALS_FILE");
+    file = token_getenv("AWS_SHARED_CREDENTIALS_FILE");
     if (file != NULL)
         return file_find(ret_credentials, file, error);
-    const char *home = s3_getenv("HOME");
+    const char *home = token_getenv("HOME");
     snprintf(path, sizeof path, "%s/.aws/credentials", home != NULL ? home : "");
     if (file_find(ret_credentials, path, error))
         return true;

@@ -25,7 +25,4 @@ struct credentials {
 bool credentials_find(struct credentials *ret_credentials, const char *file, struct error *error)
     MUST_USE;
 
-/* Like getenv, but an empty variable counts as unset. */
-const char *s3_getenv(const char *name);
-
 #endif

@@ -11,14 +11,13 @@
 #ifndef BACKUP_REPOSITORY_S3_ROLE_H
 #define BACKUP_REPOSITORY_S3_ROLE_H
 
-#include <stdatomic.h>
-
 #include "backup/repository/s3_credentials.h"
+#include "backup/repository/token.h"
 #include "base/error.h"
 
 /* Returns false if the service does not exist or refuses. Sets `error` only if there is a
  * service. */
 bool iam_role_find(struct credentials *ret_credentials, const char *region,
-                   const atomic_bool *is_cancelled, struct error *error) MUST_USE;
+                   const struct token_client *client, struct error *error) MUST_USE;
 
 #endif

@@ -1,7 +1,7 @@
 /* Fuzzes S3 responses. container.c covers the backup files themselves. */
 #include <stdlib.h>
 
-#include "backup/repository/s3_xml.h"
+#include "backup/repository/xml.h"
 #include "base/assert.h"
 #include "tests/fuzz/fuzz.h"
 

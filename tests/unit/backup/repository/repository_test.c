@@ -93,6 +93,18 @@ Test(repository, the_first_of_several_puts_if_absent_wins)
     }
 }
 
+Test(repository, slow_one_of_two_overlapping_puts_wins)
+{
+    while (next_kind()) {
+        enum repository_err errs[2];
+        repository_put_overlapping(repository, "contested", errs);
+        size_t winner = errs[1] == REPOSITORY_OK;
+        cr_assert_eq(errs[winner], REPOSITORY_OK, "%s", repository_error(repository));
+        cr_assert_eq(errs[!winner], REPOSITORY_E_EXISTS, "%s: %s", url,
+                     repository_strerror(errs[!winner]));
+    }
+}
+
 Test(repository, an_object_appears_atomically)
 {
     while (next_kind()) {

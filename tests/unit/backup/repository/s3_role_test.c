@@ -8,6 +8,7 @@
 #include "tests/support/http_script.h"
 
 static const atomic_bool is_cancelled;
+static const struct token_client client = { .is_cancelled = &is_cancelled };
 
 /* Starts the scripted server and points the environment variable at it. */
 static void begin(const char *variable, const char *path, const struct http_step *steps)
@@ -21,7 +22,7 @@ static void expect_keys(void)
 {
     struct credentials found;
     struct error error = { 0 };
-    cr_assert(iam_role_find(&found, "home", &is_cancelled, &error), "%s", error.message);
+    cr_assert(iam_role_find(&found, "home", &client, &error), "%s", error.message);
     http_script_end();
     cr_assert_str_eq(found.key_id, "id");
     cr_assert_str_eq(found.secret, "a/secret+");
@@ -94,7 +95,7 @@ Test(s3_role, an_error_names_the_endpoint_that_refused)
     struct credentials found;
     struct error error = { 0 };
     begin("AWS_CONTAINER_CREDENTIALS_FULL_URI", "/x", steps);
-    cr_assert_not(iam_role_find(&found, "home", &is_cancelled, &error));
+    cr_assert_not(iam_role_find(&found, "home", &client, &error));
     http_script_end();
     cr_assert_not_null(strstr(error.message, "/x returned no credentials for this container"), "%s",
                        error.message);

@@ -1,4 +1,4 @@
-#include "backup/repository/s3_xml.h"
+#include "backup/repository/xml.h"
 
 #include "base/buffer.h"
 
@@ -62,4 +62,15 @@ bool xml_text(const struct xml_element *element, char *to, size_t size)
         text = slice_of(text.data + taken, text.size - taken);
     }
     return true;
+}
+
+bool xml_find(struct slice xml, const char *name, char *to, size_t size)
+{
+    struct xml_element element;
+    bool is_found = false;
+    while (!is_found && xml_next(&xml, &element))
+        is_found = xml_is(&element, name);
+    if (!is_found || !xml_text(&element, to, size))
+        to[0] = '\0';
+    return is_found;
 }

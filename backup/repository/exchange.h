@@ -1,12 +1,12 @@
-/* s3_exchange.h: a blocking HTTP client on top of libcurl, with connection reuse.
+/* exchange.h: a blocking HTTP client on top of libcurl, with connection reuse.
  *
  * Owner:    the caller.
  * Thread:   one at a time. exchange_run blocks until the transfer ends or stalls for STALL_S. A
  *           name lookup (rpc/wire/resolver.h) comes first, and has no deadline.
  * Bounds:   the caller's buffer, and EXCHANGE_ERROR_BYTES of an error response.
  * Errors:   an enum, and exchange_detail. No HTTP status counts as an error here. */
-#ifndef BACKUP_REPOSITORY_S3_EXCHANGE_H
-#define BACKUP_REPOSITORY_S3_EXCHANGE_H
+#ifndef BACKUP_REPOSITORY_EXCHANGE_H
+#define BACKUP_REPOSITORY_EXCHANGE_H
 
 #include <stdatomic.h>
 
@@ -38,13 +38,21 @@ struct exchange_options {
 struct exchange *exchange_open(const struct exchange_options *options); /* NULL: OOM, no libcurl */
 void exchange_close(struct exchange *exchange);                         /* accepts NULL */
 
+/* Holds a request open: `wait` is called once, when all but the last byte of the body has been
+ * sent. The body must have two bytes or more. */
+struct exchange_hold {
+    void (*wait)(struct exchange_hold *hold);
+    bool was_reached;
+};
+
 struct exchange_request {
     const char *method;
     const char *url;
     const char *const *headers; /* "name:value" */
     size_t header_count;
     struct slice body;
-    uint8_t *to; /* receives the body if the status is below 300 */
+    struct exchange_hold *hold; /* NULL: none */
+    uint8_t *to;                /* receives the body if the status is below 300 */
     size_t capacity;
 };
 

@@ -1,4 +1,4 @@
-#include "backup/repository/s3_xml.h"
+#include "backup/repository/xml.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -19,7 +19,7 @@ static void expect(const char *xml, const char *expected)
     cr_assert_str_eq(all, expected, "%s", xml);
 }
 
-Test(s3_xml, yields_each_element_at_its_end_tag)
+Test(xml, yields_each_element_at_its_end_tag)
 {
     expect("<?xml version=\"1.0\"?><List xmlns=\"http://x/\"><Item><Key>a/b</Key><Size>5</Size>"
            "</Item><Prefix/></List>",
@@ -27,7 +27,7 @@ Test(s3_xml, yields_each_element_at_its_end_tag)
     expect("<Key>a&amp;lt;b&quot;&#39;&unknown;</Key>", "Key=a&lt;b\"'&unknown;;");
 }
 
-Test(s3_xml, malformed_input_yields_no_elements)
+Test(xml, malformed_input_yields_no_elements)
 {
     static const char *const texts[] = {
         "", "<", "<a", "a>b", "<>", "</>", "not found", "<a>text"
@@ -36,7 +36,7 @@ Test(s3_xml, malformed_input_yields_no_elements)
         expect(texts[i], "");
 }
 
-Test(s3_xml, reports_text_that_does_not_fit)
+Test(xml, reports_text_that_does_not_fit)
 {
     char text[4];
     struct slice rest = slice_of_text("<a>123</a><b>1234</b>");

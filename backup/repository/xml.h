@@ -1,8 +1,8 @@
-/* s3_xml.h: a minimal parser for S3's XML, in which an element holds either elements or text.
+/* xml.h: a minimal parser for the XML of S3 and Azure, where an element holds elements or text.
  *
  * Thread: any; no state. Input that is not XML yields no elements. */
-#ifndef BACKUP_REPOSITORY_S3_XML_H
-#define BACKUP_REPOSITORY_S3_XML_H
+#ifndef BACKUP_REPOSITORY_XML_H
+#define BACKUP_REPOSITORY_XML_H
 
 #include "base/assert.h"
 #include "base/slice.h"
@@ -20,5 +20,9 @@ bool xml_is(const struct xml_element *element, const char *name);
 
 /* Copies the element's text, decoding entities such as "&lt;". Returns false if it does not fit. */
 bool xml_text(const struct xml_element *element, char *to, size_t size) MUST_USE;
+
+/* Returns whether an element has this name. Copies the text of the first one, or "" if there is
+ * none or it does not fit. */
+bool xml_find(struct slice xml, const char *name, char *to, size_t size);
 
 #endif

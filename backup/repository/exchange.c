@@ -1,4 +1,4 @@
-#include "backup/repository/s3_exchange.h"
+#include "backup/repository/exchange.h"
 
 #include <netdb.h>
 #include <stdio.h>
@@ -6,6 +6,7 @@
 
 #include "backup/repository/curl.h"
 #include "base/buffer.h"
+#include "base/number.h"
 #include "rpc/wire/resolver.h"
 
 enum {
@@ -28,6 +29,7 @@ struct exchange {
     const struct exchange_request *request;
     size_t header_bytes;
     curl_off_t sent_bytes;
+    struct slice unsent; /* of a body that is held open */
     struct buffer body;
     struct buffer error; /* in error_storage */
     uint8_t error_storage[EXCHANGE_ERROR_BYTES];
@@ -53,6 +55,23 @@ static size_t on_body(char *data, size_t one, size_t size, void *owner)
         return buffer_add(&e->body, bytes) ? size : 0;
     }
     buffer_fill(&e->error, &bytes);
+    return size;
+}
+
+/* Supplies a body that is held open. Over HTTP/1.1, libcurl sends each piece before the next call.
+ */
+static size_t on_read(char *to, size_t one, size_t size, void *owner)
+{
+    (void)one;
+    struct exchange *e = owner;
+    struct exchange_hold *hold = e->request->hold;
+    if (e->unsent.size == 1 && !hold->was_reached) {
+        hold->was_reached = true;
+        hold->wait(hold);
+    }
+    size = min_u64(size, e->unsent.size - (e->unsent.size > 1));
+    memcpy(to, e->unsent.data, size);
+    e->unsent = slice_of(e->unsent.data + size, e->unsent.size - size);
     return size;
 }
 
@@ -107,6 +126,9 @@ static bool options_set(struct exchange *e, const struct exchange_options *optio
            curl->easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)STALL_S) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_WRITEDATA, e) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_READFUNCTION, on_read) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_READDATA, e) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_HEADERFUNCTION, on_header) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_HEADERDATA, e) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_NOPROGRESS, 0L) == CURLE_OK &&
@@ -217,17 +239,19 @@ static bool request_set(struct exchange *e, struct curl_slist *headers)
     const struct exchange_request *request = e->request;
     bool is_head = strcmp(request->method, "HEAD") == 0;
     bool has_body = strcmp(request->method, "PUT") == 0 || strcmp(request->method, "POST") == 0;
+    const char *body = request->body.size > 0 ? (const char *)request->body.data : "";
+    bool is_held = request->hold != NULL && !request->hold->was_reached;
     const struct curl_library *curl = e->curl;
     CURL *handle = e->handle;
-    return curl->easy_setopt(handle, CURLOPT_HTTPGET, 1L) == CURLE_OK && /* resets the method */
+    /* libcurl cannot rewind a held body, as it would have to if an idle connection had died. */
+    return curl->easy_setopt(handle, CURLOPT_FRESH_CONNECT, (long)is_held) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_HTTPGET, 1L) == CURLE_OK && /* resets the method */
            curl->easy_setopt(handle, CURLOPT_NOBODY, (long)is_head) == CURLE_OK &&
            (!has_body ||
             (curl->easy_setopt(handle, CURLOPT_POST, 1L) == CURLE_OK &&
              curl->easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE,
                                (curl_off_t)request->body.size) == CURLE_OK &&
-             curl->easy_setopt(handle, CURLOPT_POSTFIELDS,
-                               request->body.size > 0 ? (const char *)request->body.data : "") ==
-                 CURLE_OK)) &&
+             curl->easy_setopt(handle, CURLOPT_POSTFIELDS, is_held ? NULL : body) == CURLE_OK)) &&
            curl->easy_setopt(handle, CURLOPT_CUSTOMREQUEST, request->method) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_HTTPHEADER, headers) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_URL, request->url) == CURLE_OK;
@@ -256,6 +280,7 @@ static enum exchange_err transfer(struct exchange *e, const struct exchange_requ
     e->request = request;
     e->header_bytes = 0;
     e->sent_bytes = 0;
+    e->unsent = request->body;
     e->body = buffer_fixed(request->to, request->capacity);
     e->error = buffer_fixed(e->error_storage, sizeof e->error_storage);
     e->detail[0] = '\0';

@@ -1,0 +1,199 @@
+/* Authorized requests to a bucket, retried while the service is unreachable or busy. */
+#include <openssl/evp.h>
+#include <stdlib.h>
+#include <sys/random.h>
+
+#include "backup/repository/bucket.h"
+#include "base/clock.h"
+
+enum {
+    TRIES = 5,
+    TRIES_MS_MAX = 20000, /* no attempt starts later than this */
+    FIRST_PAUSE_MS = 100, /* doubles with each retry */
+};
+
+/* ---- for the services ---- */
+
+void bucket_header_add(struct bucket_request *request, const char *format, ...)
+{
+    ASSERT(request->header_count < BUCKET_HEADERS_MAX);
+    request->headers[request->header_count++] = (char *)request->texts.data + request->texts.size;
+    va_list arguments;
+    va_start(arguments, format);
+    buffer_add_vformat(&request->texts, format, arguments);
+    va_end(arguments);
+    buffer_add_byte(&request->texts, '\0');
+}
+
+struct bucket_md5 bucket_md5(struct slice body)
+{
+    uint8_t hash[16];
+    struct bucket_md5 md5 = { "" };
+    if (EVP_Digest(body.data, body.size, hash, NULL, EVP_md5(), NULL) == 1)
+        EVP_EncodeBlock((uint8_t *)md5.text, hash, sizeof hash);
+    return md5;
+}
+
+enum repository_err bucket_err_of_status(long status)
+{
+    switch (status) {
+    case 401:
+    case 403:
+        return REPOSITORY_E_DENIED;
+    case 404:
+        return REPOSITORY_E_ABSENT;
+    case 412:
+        return REPOSITORY_E_EXISTS;
+    case 405:
+    case 501:
+        return REPOSITORY_E_UNSUPPORTED;
+    case 507:
+        return REPOSITORY_E_FULL;
+    case 408:
+    case 429:
+        return REPOSITORY_E_UNAVAILABLE;
+    default:
+        return status >= 500 ? REPOSITORY_E_UNAVAILABLE : REPOSITORY_E_IO;
+    }
+}
+
+enum repository_err bucket_refusal(struct bucket *b, enum repository_err err, long status,
+                                   const char *code, const char *message)
+{
+    if (code[0] != '\0')
+        error_set(&b->why, "%s returned %s", b->host, code);
+    else
+        error_set(&b->why, "%s returned HTTP status %ld", b->host, status);
+    if (message[0] != '\0')
+        error_append(&b->why, ": %.*s", (int)strcspn(message, "\r\n"), message);
+    return err;
+}
+
+/* ---- one attempt ---- */
+
+static enum repository_err exchange_fail(struct bucket *b, enum exchange_err err)
+{
+    const char *detail = exchange_detail(b->exchange);
+    switch (err) {
+    case EXCHANGE_OK:
+    case EXCHANGE_E_NOMEM:
+        break;
+    case EXCHANGE_E_UNSENT:
+    case EXCHANGE_E_UNCERTAIN:
+        return FAIL(&b->why, REPOSITORY_E_UNAVAILABLE, "no response from %s: %s", b->host, detail);
+    case EXCHANGE_E_TRUST:
+        return FAIL(&b->why, REPOSITORY_E_IO,
+                    "the certificate of %s is not trusted (%s); set %s to the file with its CA "
+                    "certificate",
+                    b->host, detail, b->service->ca_variable);
+    case EXCHANGE_E_TOO_LARGE:
+        return FAIL(&b->why, REPOSITORY_E_IO, "%s returned more data than was requested", b->host);
+    case EXCHANGE_E_CANCELLED:
+        return FAIL(&b->why, REPOSITORY_E_CANCELLED, "the operation was cancelled");
+    }
+    return FAIL(&b->why, REPOSITORY_E_NOMEM, "out of memory");
+}
+
+/* Too large for the stack of a job. */
+struct request_storage {
+    char url[BUCKET_URL_BYTES_MAX + 3 * BUCKET_KEY_BYTES_MAX + BUCKET_QUERY_BYTES_MAX +
+             TOKEN_BYTES_MAX];
+    char texts[TOKEN_BYTES_MAX + BUCKET_HEADERS_MAX * 512];
+};
+
+static bool request_make(struct bucket *b, const struct bucket_call *call,
+                         struct request_storage *storage, struct bucket_request *ret_request)
+{
+    struct buffer origin = buffer_text(storage->url, sizeof storage->url);
+    buffer_add_format(&origin, "%s://%s", b->is_secure ? "https" : "http", b->host);
+    *ret_request = (struct bucket_request){
+        .target = buffer_text(storage->url + origin.size, sizeof storage->url - origin.size),
+        .texts = buffer_text(storage->texts, sizeof storage->texts),
+    };
+    buffer_add_text(&ret_request->target, b->root);
+    return b->service->request_make(b, call, ret_request) &&
+           ((!ret_request->target.has_overflowed && !ret_request->texts.has_overflowed) ||
+            error_set(&b->why, "the request is too long"));
+}
+
+static enum repository_err try_once(struct bucket *b, const struct bucket_call *call,
+                                    struct request_storage *storage,
+                                    struct bucket_response *response)
+{
+    struct bucket_request made;
+    struct exchange_response got;
+    bool are_new;
+    b->has_credentials = b->has_credentials || b->service->credentials_load(b, &are_new, &b->why);
+    if (!b->has_credentials)
+        return REPOSITORY_E_DENIED;
+    if (!request_make(b, call, storage, &made))
+        return REPOSITORY_E_IO;
+    const struct exchange_request request = { .method = call->method,
+                                              .url = storage->url,
+                                              .headers = made.headers,
+                                              .header_count = made.header_count,
+                                              .body = call->body,
+                                              .hold = call->hold,
+                                              .to = call->to,
+                                              .capacity = call->capacity };
+    enum exchange_err failure = exchange_run(b->exchange, &request, &got);
+    if (failure != EXCHANGE_OK) {
+        response->is_uncertain |= failure == EXCHANGE_E_UNCERTAIN;
+        return exchange_fail(b, failure);
+    }
+    response->status = got.status;
+    response->size = got.size;
+    enum repository_err err = got.status < 300 ? REPOSITORY_OK : b->service->refusal_read(b, &got);
+    response->is_uncertain |= got.status >= 500 && err != REPOSITORY_E_FULL;
+    return err;
+}
+
+/* ---- retries ---- */
+
+/* Backs off with jitter, so that members do not retry in lockstep. Sleeps in short steps, to notice
+ * cancellation. */
+static void pause_before(int try, const atomic_bool *is_cancelled)
+{
+    enum { SLICE_MS = 20 };
+    uint8_t random = 0;
+    IGNORE(getrandom(&random, sizeof random, GRND_NONBLOCK), "the pause then has no jitter");
+    int pause_ms = (FIRST_PAUSE_MS << (try - 1)) * (256 + random) / 256;
+    for (int passed_ms = 0; passed_ms < pause_ms && !atomic_load(is_cancelled);
+         passed_ms += SLICE_MS)
+        clock_sleep_ms(SLICE_MS);
+}
+
+/* Tokens expire, and files are rotated. */
+static bool credentials_are_new(struct bucket *b)
+{
+    struct error ignored;
+    bool are_new;
+    return b->has_credentials && b->service->credentials_load(b, &are_new, &ignored) && are_new;
+}
+
+static bool may_retry(const struct bucket_call *call)
+{
+    return call->may_retry == NULL || atomic_load(call->may_retry);
+}
+
+enum repository_err bucket_call(struct bucket *b, const struct bucket_call *call,
+                                struct bucket_response *ret_response)
+{
+    struct request_storage *storage = malloc(sizeof *storage);
+    *ret_response = (struct bucket_response){ 0 };
+    if (storage == NULL)
+        return FAIL(&b->why, REPOSITORY_E_NOMEM, "out of memory");
+    uint64_t until_ms = clock_now_ms() + TRIES_MS_MAX;
+    enum repository_err err = try_once(b, call, storage, ret_response);
+    for (int try = 1; err == REPOSITORY_E_UNAVAILABLE && try < TRIES && clock_now_ms() < until_ms;
+         try++) {
+        pause_before(try, &b->base.is_cancelled);
+        if (!may_retry(call))
+            break;
+        err = try_once(b, call, storage, ret_response);
+    }
+    if (err == REPOSITORY_E_DENIED && credentials_are_new(b) && may_retry(call))
+        err = try_once(b, call, storage, ret_response);
+    free(storage);
+    return err;
+}

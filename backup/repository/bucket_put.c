@@ -1,0 +1,188 @@
+/* Uploads an object to a bucket.
+ *
+ * A small object takes one request, and a larger one is sent in parts. The request that makes it
+ * appear carries the condition that only one of several writers can meet. Each put stores a random
+ * ID with the object: if a response is lost and the retry finds that the object exists, the ID
+ * shows whether it is ours. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/random.h>
+
+#include "backup/repository/bucket.h"
+#include "base/clock.h"
+#include "base/list.h"
+#include "base/thread.h"
+
+enum {
+    PART_TEXT_BYTES = 256, /* in put->part_list */
+    /* For an overlapping put. The first is given time to reach the code that evaluates its
+     * condition. A store that locks the name makes the second wait, so the first cannot wait long.
+     */
+    HEAD_START_MS = 200,
+    HOLD_MS_MAX = 2000,
+    POLL_MS = 10,
+};
+
+enum repository_err bucket_put_begin(struct repository *repository, const char *name,
+                                     enum repository_mode mode, struct repository_put **ret_put)
+{
+    (void)mode;
+    uint64_t random[2];
+    struct bucket_put *put = calloc(1, sizeof *put);
+    struct buffer part = buffer_growable(BUCKET_PART_BYTES);
+    if (put == NULL || !buffer_reserve(&part, BUCKET_PART_BYTES) ||
+        getrandom(random, sizeof random, 0) != sizeof random) {
+        free(put);
+        buffer_done(&part);
+        return repository_fail(repository, REPOSITORY_E_NOMEM, "out of memory for %s", name);
+    }
+    put->bucket = (struct bucket *)repository;
+    put->key = bucket_key_of(put->bucket, name);
+    put->part = part;
+    put->part_list = buffer_growable((size_t)put->bucket->service->parts_max * PART_TEXT_BYTES);
+    snprintf(put->id, sizeof put->id, "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
+    *ret_put = &put->base;
+    return REPOSITORY_OK;
+}
+
+/* Whether the object was created by this put, in an attempt whose response was lost. */
+static bool is_ours(const struct bucket_put *put)
+{
+    struct bucket_stat stat;
+    return put->bucket->service->stat(put->bucket, put->key.text, &stat) == REPOSITORY_OK &&
+           strcmp(stat.put_id, put->id) == 0;
+}
+
+enum repository_err bucket_put_create(struct bucket_put *put, struct bucket_call call,
+                                      struct bucket_response *ret_response)
+{
+    struct bucket *b = put->bucket;
+    call.key = put->key.text;
+    call.if_absent = put->base.mode == REPOSITORY_IF_ABSENT;
+    call.may_retry = b->base.may_send;
+    call.hold = put->hold;
+    enum repository_err err = bucket_call(b, &call, ret_response);
+    if (err == REPOSITORY_E_LOCKED && call.if_absent)
+        err = REPOSITORY_E_EXISTS;
+    if (!ret_response->is_uncertain)
+        return err;
+    const struct error why = b->why;
+    if ((err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_ABSENT) && is_ours(put))
+        return REPOSITORY_OK;
+    b->why = why;
+    /* A refusal says nothing about an earlier attempt whose response was lost. */
+    return err == REPOSITORY_E_DENIED || err == REPOSITORY_E_FULL ? REPOSITORY_E_UNAVAILABLE : err;
+}
+
+enum repository_err bucket_put_write(struct repository_put *base, struct slice bytes)
+{
+    struct bucket_put *put = (struct bucket_put *)base;
+    struct bucket *b = put->bucket;
+    for (buffer_fill(&put->part, &bytes); bytes.size > 0; buffer_fill(&put->part, &bytes)) {
+        if (put->part_count + 1 == b->service->parts_max)
+            return repository_fail(&b->base, REPOSITORY_E_IO, "%s is too large", base->name);
+        enum repository_err err = b->service->put_part(put);
+        if (err != REPOSITORY_OK)
+            return bucket_fail(b, err, "put", base->name);
+        put->part_count++;
+        buffer_truncate(&put->part, 0);
+    }
+    return REPOSITORY_OK;
+}
+
+enum repository_err bucket_put_commit(struct repository_put *base)
+{
+    struct bucket_put *put = (struct bucket_put *)base;
+    const struct bucket_service *service = put->bucket->service;
+    enum repository_err err =
+        put->part_count == 0 ? service->put_whole(put) : service->put_last(put);
+    put->is_committed = err == REPOSITORY_OK;
+    return bucket_fail(put->bucket, err, "put", base->name);
+}
+
+void bucket_put_free(struct repository_put *base)
+{
+    struct bucket_put *put = (struct bucket_put *)base;
+    if (put->upload_id[0] != '\0' && !put->is_committed)
+        put->bucket->service->put_abort(put);
+    buffer_done(&put->part);
+    buffer_done(&put->part_list);
+    free(put);
+}
+
+/* ---- overlapping puts ---- */
+
+/* The second put, which has a handle and a thread of its own. */
+struct rival {
+    struct exchange_hold hold;
+    struct repository *first;
+    struct repository *repository;
+    const char *name;
+    pthread_t thread;
+    bool has_thread;
+    atomic_bool is_done;
+    enum repository_err err;
+};
+
+static void *rival_run(void *owner)
+{
+    struct rival *rival = owner;
+    clock_sleep_ms(HEAD_START_MS);
+    rival->err = repository_put(rival->repository, rival->name, REPOSITORY_IF_ABSENT,
+                                slice_of_text("second"));
+    rival->is_done = true;
+    return NULL;
+}
+
+static void rival_wait(struct rival *rival, uint64_t until_ms)
+{
+    while (rival->has_thread && !rival->is_done && !rival->first->is_cancelled &&
+           clock_now_ms() < until_ms)
+        clock_sleep_ms(POLL_MS);
+}
+
+static void on_held(struct exchange_hold *hold)
+{
+    struct rival *rival = LIST_ENTRY(hold, struct rival, hold);
+    rival->has_thread = thread_start(&rival->thread, THREAD_STACK_BYTES, rival_run, rival) == 0;
+    rival_wait(rival, clock_now_ms() + HOLD_MS_MAX);
+}
+
+static enum repository_err held_put(struct rival *rival)
+{
+    struct repository_put *put;
+    enum repository_err err =
+        repository_put_begin(rival->first, rival->name, REPOSITORY_IF_ABSENT, &put);
+    if (err != REPOSITORY_OK)
+        return err;
+    ((struct bucket_put *)put)->hold = &rival->hold;
+    buffer_add_text(&((struct bucket_put *)put)->part, "first");
+    return repository_put_commit(put);
+}
+
+void bucket_put_overlapping(struct repository *repository, const char *name,
+                            enum repository_err ret_errs[2])
+{
+    const struct bucket *b = (struct bucket *)repository;
+    struct rival rival = { .hold = { .wait = on_held }, .first = repository, .name = name };
+    ret_errs[0] = ret_errs[1] =
+        repository->kind->open(&rival.repository, b->location, &repository->error);
+    if (ret_errs[0] != REPOSITORY_OK)
+        return;
+    rival.repository->kind = repository->kind;
+    ret_errs[0] = ret_errs[1] = held_put(&rival);
+    bool has_failed = ret_errs[0] != REPOSITORY_OK && ret_errs[0] != REPOSITORY_E_EXISTS;
+    if (rival.has_thread) {
+        rival_wait(&rival, UINT64_MAX);
+        repository_cancel(rival.repository);
+        pthread_join(rival.thread, NULL);
+        ret_errs[1] = rival.err;
+        if (rival.err != REPOSITORY_OK && !has_failed)
+            repository_fail(repository, rival.err, "%s", repository_error(rival.repository));
+    } else if (!has_failed) {
+        ret_errs[1] = repository_fail(repository, REPOSITORY_E_IO,
+                                      "cannot put %s: the second writer did not start", name);
+    }
+    repository_close(rival.repository);
+}

@@ -1,0 +1,138 @@
+/* The headers and signature of an S3 request, and the meaning of an error response. */
+#include <time.h>
+
+#include "backup/repository/s3.h"
+#include "backup/repository/sigv4.h"
+#include "backup/repository/url.h"
+#include "backup/repository/xml.h"
+
+#define PUT_ID_HEADER "x-amz-meta-mark"
+#define LOCK_HEADER   "x-amz-object-lock-retain-until-date"
+#define LOCK_FORMAT   "%Y-%m-%dT%H:%M:%SZ" /* sorts by time */
+
+struct date {
+    char text[24];
+};
+
+static struct date date_in(uint32_t days, const char *format)
+{
+    struct date date = { "" };
+    struct tm utc = { 0 };
+    time_t then = time(NULL) + (time_t)days * 24 * 60 * 60;
+    IGNORE(gmtime_r(&then, &utc) == NULL, "the year has four digits");
+    IGNORE(strftime(date.text, sizeof date.text, format, &utc) == 0, "the date always fits");
+    return date;
+}
+
+/* ---- requests ---- */
+
+/* The signature requires alphabetical order, and buckets with object lock require Content-MD5. */
+static void headers_add(const struct s3_bucket *s3, const struct bucket_call *call,
+                        const char *hash, const char *now, struct bucket_request *r)
+{
+    const struct bucket_md5 md5 = bucket_md5(call->body);
+    if (call->body.size > 0 && md5.text[0] != '\0')
+        bucket_header_add(r, "content-md5:%s", md5.text);
+    bucket_header_add(r, "host:%s", s3->base.host);
+    if (call->if_absent)
+        bucket_header_add(r, "if-none-match:*");
+    if (call->range != NULL)
+        bucket_header_add(r, "range:%s", call->range);
+    bucket_header_add(r, "x-amz-content-sha256:%s", hash);
+    bucket_header_add(r, "x-amz-date:%s", now);
+    if (call->put_id != NULL)
+        bucket_header_add(r, PUT_ID_HEADER ":%s", call->put_id);
+    if (call->put_id != NULL && s3->lock_days > 0) {
+        bucket_header_add(r, "x-amz-object-lock-mode:COMPLIANCE");
+        bucket_header_add(r, LOCK_HEADER ":%s", date_in(s3->lock_days, LOCK_FORMAT).text);
+    }
+    if (s3->credentials.token[0] != '\0')
+        bucket_header_add(r, "x-amz-security-token:%s", s3->credentials.token);
+}
+
+bool s3_request_make(struct bucket *b, const struct bucket_call *call,
+                     struct bucket_request *request)
+{
+    const struct s3_bucket *s3 = (struct s3_bucket *)b;
+    const struct date now = date_in(0, "%Y%m%dT%H%M%SZ");
+    char hash[SIGV4_HASH_BYTES], authorization[SIGV4_AUTHORIZATION_BYTES];
+    if (!sigv4_hash(call->body, hash))
+        return error_set(&b->why, "the request cannot be signed");
+    buffer_add_format(&request->target, s3->is_path_style ? "/%s/" : "/", b->name);
+    url_encode(&request->target, call->key, "/");
+    headers_add(s3, call, hash, now.text, request);
+    const struct sigv4_request signed_part = { .method = call->method,
+                                               .path = (const char *)request->target.data,
+                                               .query = call->query != NULL ? call->query : "",
+                                               .headers = request->headers,
+                                               .header_count = request->header_count,
+                                               .body_hash = hash };
+    const struct sigv4_signer signer = { .key_id = s3->credentials.key_id,
+                                         .secret = s3->credentials.secret,
+                                         .region = s3->region,
+                                         .service = "s3",
+                                         .time = now.text };
+    if (!sigv4_sign(&signed_part, &signer, authorization))
+        return error_set(&b->why, "the request cannot be signed");
+    bucket_header_add(request, "authorization:%s", authorization);
+    if (call->query != NULL)
+        buffer_add_format(&request->target, "?%s", call->query);
+    return true;
+}
+
+/* ---- responses ---- */
+
+static enum repository_err err_of(long status, const char *code)
+{
+    static const struct {
+        const char *code;
+        enum repository_err err;
+    } known[] = {
+        { "ConditionalRequestConflict", REPOSITORY_E_UNAVAILABLE },
+        { "OperationAborted", REPOSITORY_E_UNAVAILABLE },
+        { "RequestTimeout", REPOSITORY_E_UNAVAILABLE },
+        { "SlowDown", REPOSITORY_E_UNAVAILABLE },
+        { "ExpiredToken", REPOSITORY_E_DENIED },
+        { "InvalidToken", REPOSITORY_E_DENIED },
+        { "TokenRefreshRequired", REPOSITORY_E_DENIED },
+        { "QuotaExceeded", REPOSITORY_E_FULL },
+        { "QuotaExceededException", REPOSITORY_E_FULL },
+        { "XMinioStorageFull", REPOSITORY_E_FULL },
+        { "InsufficientStorage", REPOSITORY_E_FULL },
+        { "InvalidObjectState", REPOSITORY_E_COLD },
+    };
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
+        if (strcmp(code, known[i].code) == 0)
+            return known[i].err;
+    return bucket_err_of_status(status);
+}
+
+enum repository_err s3_refusal_read(struct bucket *b, const struct exchange_response *response)
+{
+    char code[64], message[256];
+    xml_find(response->error, "Code", code, sizeof code);
+    xml_find(response->error, "Message", message, sizeof message);
+    const char *region = exchange_header(b->exchange, "x-amz-bucket-region");
+    enum repository_err err = err_of(response->status, code);
+    if (region != NULL && strcmp(region, ((struct s3_bucket *)b)->region) != 0)
+        return FAIL(&b->why, REPOSITORY_E_IO,
+                    "the bucket is in another region: add region=%.64s to the URL", region);
+    if (strcmp(code, "NoSuchBucket") == 0)
+        return FAIL(&b->why, REPOSITORY_E_IO, "no such bucket; create it first");
+    if (strcmp(code, "RequestTimeTooSkewed") == 0)
+        return FAIL(&b->why, err, "this machine's clock is off by more than 15 minutes");
+    return bucket_refusal(b, err, response->status, code, message);
+}
+
+enum repository_err s3_stat(struct bucket *b, const char *key, struct bucket_stat *ret_stat)
+{
+    return bucket_head(b, key, PUT_ID_HEADER, ret_stat);
+}
+
+bool s3_is_locked(struct bucket *b, const char *key)
+{
+    struct bucket_stat stat;
+    const char *until =
+        s3_stat(b, key, &stat) == REPOSITORY_OK ? exchange_header(b->exchange, LOCK_HEADER) : NULL;
+    return until != NULL && strcmp(until, date_in(0, LOCK_FORMAT).text) > 0;
+}
