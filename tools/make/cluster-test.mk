@@ -83,7 +83,7 @@ jepsen-mutants: have-e2e
 ##@ Conformance (docs/internals/testing.md); most of it needs Go 1.26
 
 SUITES := common cli clients gateway metrics operation compatibility fuzz patroni vitess kubernetes \
-	apiserver recipes programs deployers age s3 tls h2spec
+	apiserver recipes programs deployers age stores tls h2spec
 .PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
 peers: ## build etcd 3.7 and its tools into build/peers
@@ -138,8 +138,8 @@ $(B)/tests/interop/age/open: $(call objects,tests/interop/age) $(LIB)
 conformance-age: $(B)/tests/interop/age/open
 	@tests/interop/age/run $<
 
-conformance-s3: $(B)/tests/unit/backup
-	@tests/interop/s3/run $<
+conformance-stores: $(B)/tests/unit/backup
+	@$(PYTEST) tests/interop/stores $(if $(PATTERN),-k '$(PATTERN)')
 
 $(addprefix conformance-,patroni vitess kubernetes apiserver programs tls h2spec): conformance-%:
 	@tests/interop/$*/run $(B)/holdfastd

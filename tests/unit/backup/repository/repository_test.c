@@ -1,5 +1,5 @@
 /* Tests the contract that every kind of repository must meet. It covers file: and exec: by default,
- * or else the URL in HOLDFAST_REPOSITORY (see tests/interop/s3/run). */
+ * or else the URL in HOLDFAST_REPOSITORY (see tests/interop/stores). */
 #include "backup/repository/repository.h"
 
 #include <criterion/criterion.h>

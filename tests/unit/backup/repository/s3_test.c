@@ -1,5 +1,5 @@
 /* Tests how an S3 repository handles server responses, especially lost and bad ones.
- * tests/interop/s3/run tests it against a real server. */
+ * tests/interop/stores tests it against a real server. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
