@@ -20,6 +20,9 @@
  * (series.h). The key of a bundle is that of its last entry, and that of a timeline record has only
  * eight digits.
  *
+ * No name continues that of a directory beside it with "-", "." or "+". SeaweedFS sorts a directory
+ * without its slash, so it would list those two in the wrong order.
+ *
  * A parser accepts a name only if formatting its result yields exactly that name. Otherwise a
  * planted alias would list an object twice, or list one that does not exist.
  *

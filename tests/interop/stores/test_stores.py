@@ -1,5 +1,7 @@
 """One suite for every object store that docs/object-stores.md lists as tested."""
 
+import base64
+import json
 import os
 import random
 import subprocess
@@ -8,6 +10,7 @@ import pytest
 
 from harness import stores
 from harness.backup import restore_member, wait_archived
+from harness.certs import openssl
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, wait_until
 from harness.membership import get, put
 from harness.standby import accepts_writes, standbys_of, wait_value
@@ -32,7 +35,8 @@ def contract_check(url, pattern="*"):
 
 
 def test_the_contract(store):
-    contract_check(store.url("backup", "contract"))
+    """The archive's names do not depend on the one point in which SeaweedFS differs (backup/format/object_path.h)."""
+    contract_check(store.url("backup", "contract"), "!(*_sorts_by_its_slash)" if type(store) is stores.SeaweedFS else "*")
 
 
 def test_the_contract_holds_with_object_lock(tmp_path):
@@ -46,7 +50,7 @@ def test_the_contract_holds_with_object_lock(tmp_path):
 def test_backup_and_restore(store):
     url = store.url("backup", "restore")
     noise = random.Random(1).randbytes
-    assert b"Warning" not in ctl("backup", "init", "--repository", url).stdout
+    assert "Warning" not in ctl("backup", "init", "--repository", url)
     with Cluster(3, ["--backup-repository", url]) as cluster:
         cluster.start()
         for i in range(20):  # enough for an upload in parts
@@ -92,8 +96,7 @@ def test_the_witness(store):
 
 
 def test_a_missing_bucket_is_not_an_empty_one(store):
-    result = ctl("backup", "status", "--repository", store.url("missing", "prod"), check=False)
-    assert result.returncode != 0 and b"cannot " in result.stderr, result.stderr
+    assert "Error: cannot " in ctl("backup", "status", "--repository", store.url("missing", "prod"), check=False)
 
 
 def test_seaweedfs_4_09_takes_backups_but_is_refused_as_a_witness(tmp_path):
@@ -107,3 +110,36 @@ def test_seaweedfs_4_09_takes_backups_but_is_refused_as_a_witness(tmp_path):
             put(cluster, "key", "value")
             wait_archived(cluster)
         ctl("backup", "drill", "--repository", url)
+
+
+def test_azure_needs_no_right_to_delete_but_reports_a_missing_one(tmp_path):
+    with stores.Azurite(tmp_path) as server:
+        server.bucket("backup")
+        ctl("backup", "init", "--repository", server.url("backup", "prod", "rwl"))
+        assert "AuthorizationPermissionMismatch" in ctl(
+            "backup", "init", "--repository", server.url("backup", "prod", "rl"), check=False)
+
+
+@pytest.mark.parametrize("source", ["workload identity", "managed identity"])
+def test_azure_accepts_an_identity_and_its_token_is_renewed(source, tmp_path, monkeypatch):
+    expiries = [1, 2**33]
+
+    def issue(request, form):
+        assert form.get("client_assertion") == "a.b.c" or request.headers["Metadata"] == "true"
+        claims = {"aud": form.get("scope", "https://storage.azure.com/").removesuffix(".default"), "iat": 0, "nbf": 0,
+                  "iss": "https://sts.windows.net/tenant/", "exp": expiries.pop(0) if expiries[1:] else expiries[0]}
+        return ".".join(base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=")
+                        for part in ({"alg": "RS256", "typ": "JWT"}, claims, "signature"))
+
+    key, certificate = tmp_path / "key.pem", tmp_path / "certificate.pem"
+    openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=azurite", "-keyout", key, "-out", certificate,
+            "-addext", "subjectAltName=IP:127.0.0.1")
+    with stores.Azurite(tmp_path, "--oauth", "basic", "--cert", certificate, "--key", key) as server, \
+            stores.TokenService(issue) as tokens:
+        server.bucket("backup")
+        variables = {"AZURE_POD_IDENTITY_AUTHORITY_HOST": tokens.url} if source == "managed identity" else {
+            "AZURE_AUTHORITY_HOST": tokens.url, "AZURE_TENANT_ID": "tenant", "AZURE_CLIENT_ID": "client",
+            "AZURE_FEDERATED_TOKEN_FILE": server.file("token", "a.b.c")}
+        for name, value in {**variables, "SSL_CERT_FILE": certificate}.items():
+            monkeypatch.setenv(name, str(value))
+        ctl("backup", "init", "--repository", f"azblob://backup/prod?endpoint={server.endpoint}")

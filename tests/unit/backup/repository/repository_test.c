@@ -248,33 +248,73 @@ static bool join(void *owner, const struct repository_entry *entry)
     return --joined->left > 0;
 }
 
-Test(repository, slow_lists_in_bytewise_order)
+struct listing_row {
+    const char *prefix, *after;
+    size_t count;
+    const char *expected;
+};
+
+/* Both arrays end with NULL. */
+static void listings_check(const char *const *names, const struct listing_row *rows)
 {
     while (next_kind()) {
-        static const char *const names[] = { "b/2", "b/10", "b-1", "b.1", "b0", "a/x/y", "c/1" };
-        static const struct {
-            const char *prefix, *after;
-            size_t count;
-            const char *expected;
-        } rows[] = {
-            { "", "", 99, "a/x/y:1 b-1:1 b.1:1 b/10:1 b/2:1 b0:1 c/1:1 " },
-            { "b", "", 99, "b-1:1 b.1:1 b/10:1 b/2:1 b0:1 " },
-            { "b/", "", 99, "b/10:1 b/2:1 " },
-            { "b/", "b/10", 99, "b/2:1 " },
-            { "", "b/2", 99, "b0:1 c/1:1 " },
-            { "", "a/x", 1, "a/x/y:1 " },
-            { "", "a/y", 2, "b-1:1 b.1:1 " },
-            { "d/", "", 99, "" },
-            { "b/1", "b", 99, "b/10:1 " },
-        };
-        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        for (size_t i = 0; names[i] != NULL; i++)
             cr_assert_eq(put(names[i], REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
-        for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        for (size_t i = 0; rows[i].prefix != NULL; i++) {
             struct joined joined = { .left = rows[i].count };
             cr_assert_eq(repository_list(repository, rows[i].prefix, rows[i].after, join, &joined),
-                         REPOSITORY_OK);
+                         REPOSITORY_OK, "%s", repository_error(repository));
             cr_assert_str_eq(joined.text, rows[i].expected, "row %zu", i);
         }
+    }
+}
+
+Test(repository, slow_lists_in_bytewise_order)
+{
+    listings_check((const char *[]){ "b/2", "b/10", "b0", "a/x/y", "c/1", NULL },
+                   (struct listing_row[]){ { "", "", 99, "a/x/y:1 b/10:1 b/2:1 b0:1 c/1:1 " },
+                                           { "b", "", 99, "b/10:1 b/2:1 b0:1 " },
+                                           { "b/", "", 99, "b/10:1 b/2:1 " },
+                                           { "b/", "b/10", 99, "b/2:1 " },
+                                           { "", "b/2", 99, "b0:1 c/1:1 " },
+                                           { "", "a/x", 1, "a/x/y:1 " },
+                                           { "d/", "", 99, "" },
+                                           { "b/1", "b", 99, "b/10:1 " },
+                                           { NULL } });
+}
+
+Test(repository, slow_a_name_sorts_by_its_slash)
+{
+    listings_check((const char *[]){ "b/2", "b-1", "b.1", "b0", "a/x/y", NULL },
+                   (struct listing_row[]){ { "", "", 99, "a/x/y:1 b-1:1 b.1:1 b/2:1 b0:1 " },
+                                           { "b", "", 99, "b-1:1 b.1:1 b/2:1 b0:1 " },
+                                           { "b/", "", 99, "b/2:1 " },
+                                           { "", "a/y", 2, "b-1:1 b.1:1 " },
+                                           { NULL } });
+}
+
+static bool on_counted(void *owner, const struct repository_entry *entry)
+{
+    (void)entry;
+    ++*(size_t *)owner;
+    return true;
+}
+
+Test(repository, slow_a_listing_continues_after_its_first_page)
+{
+    enum { NAMES = 230 };
+    while (next_kind()) {
+        size_t all = 0, last = 0;
+        for (int i = 0; i < NAMES; i++) {
+            char name[32];
+            snprintf(name, sizeof name, "p/%d/%03d=", i / 100, i);
+            cr_assert_eq(put(name, REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+        }
+        cr_assert_eq(repository_list(repository, "p/", "", on_counted, &all), REPOSITORY_OK);
+        cr_assert_eq(repository_list(repository, "p/", "p/0/009=", on_counted, &last),
+                     REPOSITORY_OK);
+        cr_assert_eq(all, NAMES);
+        cr_assert_eq(last, NAMES - 10);
     }
 }
 
@@ -532,19 +572,32 @@ static bool on_first_directory(void *owner, const struct repository_entry *entry
     return false;
 }
 
-Test(repository, a_listing_of_directories_can_be_resumed)
+/* Expects these three directories in order, one listing at a time. */
+static void directories_check(const char *first, const char *second, const char *third)
 {
-    static const char *const directories[] = { "", "p/a-/", "p/a/", "p/a0/", "" };
+    const char *const directories[] = { "", first, second, third, "" };
     while (next_kind()) {
-        cr_assert_eq(put("p/a-/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
-        cr_assert_eq(put("p/a/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
-        cr_assert_eq(put("p/a0/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+        char name[REPOSITORY_NAME_BYTES_MAX];
+        for (size_t i = 1; i <= 3; i++) {
+            snprintf(name, sizeof name, "%sx", directories[i]);
+            cr_assert_eq(put(name, REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+        }
         for (size_t i = 0; i < 4; i++) {
-            char name[REPOSITORY_NAME_BYTES_MAX] = "";
+            name[0] = '\0';
             cr_assert_eq(
                 repository_list_dirs(repository, "p/", directories[i], on_first_directory, name),
                 REPOSITORY_OK);
             cr_assert_str_eq(name, directories[i + 1]);
         }
     }
+}
+
+Test(repository, a_listing_of_directories_can_be_resumed)
+{
+    directories_check("p/a/", "p/a0/", "p/b/");
+}
+
+Test(repository, a_directory_sorts_by_its_slash)
+{
+    directories_check("p/a-/", "p/a/", "p/a0/");
 }

@@ -1,0 +1,151 @@
+/* Tests how a repository on Google Cloud Storage handles responses that no emulator gives.
+ * tests/interop/stores tests it against one. */
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "backup/repository/bucket.h"
+#include "tests/support/http_script.h"
+
+#define TOKEN(text)                                                                         \
+    {                                                                                       \
+        .expected = { "GET /computeMetadata/v1/instance/service-accounts/default/token",    \
+                      "Metadata-Flavor:Google" },                                           \
+        .response = "200 OK", .body = "{\"access_token\":\"" text "\",\"expires_in\":3599}" \
+    }
+#define ERROR(reason) \
+    "{\"error\":{\"message\":\"as it is\",\"errors\":[{\"reason\":\"" reason "\"}]}}"
+
+static struct repository *repository;
+
+static void begin(const struct http_step *steps)
+{
+    char host[32], url[128];
+    struct error error;
+    snprintf(host, sizeof host, "127.0.0.1:%d", http_script_begin(steps));
+    snprintf(url, sizeof url, "gs://my_bucket/a?endpoint=http://%s", host);
+    unsetenv("GOOGLE_APPLICATION_CREDENTIALS");
+    setenv("GCE_METADATA_HOST", host, 1);
+    cr_assert_eq(repository_open(&repository, url, &error), REPOSITORY_OK);
+}
+
+static void end(enum repository_err err, enum repository_err expected)
+{
+    cr_assert_eq(err, expected, "%s", repository_error(repository));
+    repository_close(repository);
+    http_script_end();
+}
+
+static enum repository_err put(size_t size)
+{
+    uint8_t *bytes = calloc(1, size);
+    enum repository_err err =
+        repository_put(repository, "x=1", REPOSITORY_IF_ABSENT, slice_of(bytes, size));
+    free(bytes);
+    return err;
+}
+
+Test(repository_gcs, an_expired_token_is_replaced)
+{
+    static const struct http_step steps[] = {
+        TOKEN("old"),
+        { .expected = { "authorization:Bearer old\r\n" }, .response = "401 Unauthorized" },
+        TOKEN("new"),
+        { .expected = { "POST /upload/storage/v1/b/my_bucket/o?uploadType=multipart&name=a%2Fx%3D1"
+                        "&ifGenerationMatch=0 HTTP",
+                        "authorization:Bearer new\r\n" },
+          .response = "200 OK",
+          .body = "{}" },
+        { .expected = { 0 } },
+    };
+    begin(steps);
+    end(put(1), REPOSITORY_OK);
+}
+
+Test(repository_gcs, another_writers_object_is_not_ours_after_a_lost_response)
+{
+    static const struct http_step steps[] = {
+        TOKEN("t"),
+        { .expected = { "POST" }, .response = "503 Busy" },
+        { .expected = { "POST" }, .response = "412 Failed", .body = ERROR("conditionNotMet") },
+        { .expected = { "GET /storage/v1/b/my_bucket/o/a%2Fx%3D1 HTTP" },
+          .response = "200 OK",
+          .body = "{\"size\":\"1\",\"metadata\":{\"mark\":\"another\"}}" },
+        { .expected = { 0 } },
+    };
+    begin(steps);
+    end(put(1), REPOSITORY_E_EXISTS);
+}
+
+Test(repository_gcs, a_resumable_upload_sends_what_the_service_has_not_kept)
+{
+    static const struct http_step steps[] = {
+        TOKEN("t"),
+        { .expected = { "uploadType=resumable&name=a%2Fx%3D1&ifGenerationMatch=0 HTTP" },
+          .response = "200 OK\r\nLocation: https://elsewhere/o?upload_id=7" },
+        { .expected = { "PUT /upload/storage/v1/b/my_bucket/o?upload_id=7 HTTP",
+                        "content-range:bytes 0-8388607/*" },
+          .response = "308 Resume\r\nRange: bytes=0-8126463" },
+        { .expected = { "content-range:bytes 8126464-8388607/*" },
+          .response = "308 Resume\r\nRange: bytes=0-8388607" },
+        { .expected = { "content-range:bytes 8388608-8388608/8388609" },
+          .response = "412 Failed",
+          .body = ERROR("conditionNotMet") },
+        { .expected = { "DELETE", "upload_id=7" }, .response = "499 Cancelled" },
+        { .expected = { 0 } },
+    };
+    begin(steps);
+    end(put(BUCKET_PART_BYTES + 1), REPOSITORY_E_EXISTS);
+}
+
+Test(repository_gcs, errors_are_classified)
+{
+    static const struct {
+        const char *response, *body;
+        enum repository_err err;
+    } rows[] = {
+        { "404 No", ERROR("notFound"), REPOSITORY_OK },
+        { "404 No", "The specified bucket does not exist.", REPOSITORY_E_IO },
+        { "403 No", ERROR("retentionPolicyNotMet"), REPOSITORY_E_LOCKED },
+        { "308 Moved\r\nLocation: /elsewhere", NULL, REPOSITORY_E_IO },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct http_step steps[] = {
+            TOKEN("t"),
+            { .expected = { "DELETE" }, .response = rows[i].response, .body = rows[i].body },
+            { .expected = { 0 } }
+        };
+        begin(steps);
+        end(repository_remove(repository, "x"), rows[i].err);
+    }
+}
+
+static bool on_entry(void *owner, const struct repository_entry *entry)
+{
+    (void)owner, (void)entry;
+    return true;
+}
+
+Test(repository_gcs, a_listing_starts_in_the_middle_and_must_be_complete)
+{
+    static const struct http_step steps[] = {
+        TOKEN("t"),
+        { .expected = { "&maxResults=200&prefix=a%2Fc&startOffset=a%2Fc1 HTTP" },
+          .response = "200 OK",
+          .body = "{\"nextPageToken\":\"x=\"}" },
+        { .expected = { "&pageToken=x%3D&" }, .response = "200 OK", .body = "{\"items\":[" },
+        { .expected = { 0 } },
+    };
+    begin(steps);
+    end(repository_list(repository, "c", "c1", on_entry, NULL), REPOSITORY_E_IO);
+}
+
+Test(repository_gcs, a_file_that_is_no_key_is_explained)
+{
+    struct error error;
+    cr_assert_eq(repository_open(&repository, "gs://bucket?credentials=proto/cloud.proto", &error),
+                 REPOSITORY_OK);
+    cr_assert_eq(put(1), REPOSITORY_E_DENIED);
+    cr_assert_not_null(strstr(repository_error(repository), "not a service account's key"));
+    repository_close(repository);
+}
