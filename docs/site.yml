@@ -56,6 +56,7 @@ nav:
       - Recover from a full quota: docs/how-to/free-space.md
       - Recover from quorum loss: docs/how-to/recover-from-quorum-loss.md
       - Backups: docs/backup.md
+      - Object stores: docs/object-stores.md
       - Bulk changes and alerts: docs/incidents.md
       - Test and prune the backup: docs/how-to/verify-backups.md
       - Automatic restore: docs/automatic-restore.md

@@ -56,7 +56,7 @@ auth:
   passwordKey: root-password
 
 backup:
-  # Enables the continuous backup, for example to s3://bucket/prefix. Give each release its own.
+  # Enables the continuous backup, to an s3://, gs:// or azblob:// URL. Give each release its own.
   repository: ""
   # A Secret whose entry `backup.keys` is the file from `holdfastctl backup init --standby-keys`, or
   # from `--keys` if restoreIfEmpty is false. Without it, the backup is neither encrypted nor signed.
@@ -81,8 +81,9 @@ witness:
   # Lets either half of an even number of replicas continue alone, for example s3://bucket/witness.
   repository: ""
 
-# A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, for the backup and the witness. For
-# workload identity, annotate the service account instead.
+# A Secret with the credentials for the backup and the witness. Each entry becomes a variable, such as
+# AWS_ACCESS_KEY_ID, and a file in /etc/holdfast/credentials, which a URL's credentials= can name.
+# For workload identity, annotate the service account instead.
 credentialsSecret: ""
 
 serviceAccount:

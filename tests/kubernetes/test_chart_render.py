@@ -207,6 +207,17 @@ def test_members_count_until_their_list_is_deleted(namespace):
     assert replica_count(namespace) == 1
 
 
+@pytest.mark.parametrize("url", ["gs://bucket/a", "azblob://container/a?account=b"])
+def test_each_pod_gets_its_own_credentials_as_files(url):
+    objects = render({"replicas": 2, "credentialsSecret": "members", "witness": {"repository": url},
+                      "backup": {"repository": url, "jobs": {"credentialsSecret": "pruner"}}})
+    for secret, workload in (("members", of_kind(objects, "StatefulSet")[0]["spec"]),
+                             ("pruner", of_kind(objects, "CronJob")[0]["spec"]["jobTemplate"]["spec"])):
+        pod = workload["template"]["spec"]
+        assert [v["secret"]["secretName"] for v in pod["volumes"] if v["name"] == "credentials"] == [secret]
+        assert "/etc/holdfast/credentials" in [mount["mountPath"] for mount in pod["containers"][0]["volumeMounts"]]
+
+
 def test_the_pods_look_for_a_list_of_every_size():
     schema = json.loads(pathlib.Path(CHART, "values.schema.json").read_text(encoding="utf-8"))
     container, = of_kind(render({}), "StatefulSet")[0]["spec"]["template"]["spec"]["containers"]

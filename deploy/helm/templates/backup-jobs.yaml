@@ -1,5 +1,6 @@
 {{- $jobs := .Values.backup.jobs }}
 {{- $keys := $jobs.keysSecret | default .Values.backup.keysSecret }}
+{{- $credentials := $jobs.credentialsSecret | default .Values.credentialsSecret }}
 {{- range $command := list "check" "verify" "drill" "prune" }}
 {{- if and $.Values.backup.repository (get $jobs $command) }}
 {{- if and (has $command (list "verify" "drill")) $keys (not $jobs.keysSecret) (not $.Values.backup.restoreIfEmpty) }}
@@ -47,7 +48,7 @@ spec:
               env:
                 {{- toYaml . | nindent 16 }}
               {{- end }}
-              {{- with $jobs.credentialsSecret | default .Values.credentialsSecret }}
+              {{- with $credentials }}
               envFrom:
                 - secretRef: {name: {{ quote . }}}
               {{- end }}
@@ -58,6 +59,9 @@ spec:
                 {{- if $keys }}
                 - {name: keys, mountPath: /etc/holdfast/keys, readOnly: true}
                 {{- end }}
+                {{- if $credentials }}
+                - {name: credentials, mountPath: /etc/holdfast/credentials, readOnly: true}
+                {{- end }}
                 {{- with .Values.extraVolumeMounts }}
                 {{- toYaml . | nindent 16 }}
                 {{- end }}
@@ -65,6 +69,9 @@ spec:
             - {name: tmp, emptyDir: {}}
             {{- with $keys }}
             {{- include "holdfast.secretVolume" (list "keys" .) | nindent 12 }}
+            {{- end }}
+            {{- with $credentials }}
+            {{- include "holdfast.secretVolume" (list "credentials" .) | nindent 12 }}
             {{- end }}
             {{- with .Values.extraVolumes }}
             {{- toYaml . | nindent 12 }}

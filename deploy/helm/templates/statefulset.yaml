@@ -149,10 +149,13 @@ spec:
             {{- if .Values.backup.keysSecret }}
             - {name: keys, mountPath: /etc/holdfast/keys, readOnly: true}
             {{- end }}
+            {{- if .Values.credentialsSecret }}
+            - {name: credentials, mountPath: /etc/holdfast/credentials, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-      {{- if or .Values.tls.enabled .Values.auth.enabled .Values.backup.keysSecret .Values.extraVolumes }}
+      {{- if or .Values.tls.enabled .Values.auth.enabled .Values.backup.keysSecret .Values.credentialsSecret .Values.extraVolumes }}
       volumes:
         {{- if .Values.tls.enabled }}
         {{- include "holdfast.secretVolume" (list "tls" (include "holdfast.tlsSecret" .)) | nindent 8 }}
@@ -162,6 +165,9 @@ spec:
         {{- end }}
         {{- with .Values.backup.keysSecret }}
         {{- include "holdfast.secretVolume" (list "keys" .) | nindent 8 }}
+        {{- end }}
+        {{- with .Values.credentialsSecret }}
+        {{- include "holdfast.secretVolume" (list "credentials" .) | nindent 8 }}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}

@@ -277,7 +277,7 @@ Test(repository, slow_lists_in_bytewise_order)
                                            { "b/", "", 99, "b/10:1 b/2:1 " },
                                            { "b/", "b/10", 99, "b/2:1 " },
                                            { "", "b/2", 99, "b0:1 c/1:1 " },
-                                           { "", "a/x", 1, "a/x/y:1 " },
+                                           { "", "a/w", 1, "a/x/y:1 " },
                                            { "d/", "", 99, "" },
                                            { "b/1", "b", 99, "b/10:1 " },
                                            { NULL } });
@@ -289,6 +289,7 @@ Test(repository, slow_a_name_sorts_by_its_slash)
                    (struct listing_row[]){ { "", "", 99, "a/x/y:1 b-1:1 b.1:1 b/2:1 b0:1 " },
                                            { "b", "", 99, "b-1:1 b.1:1 b/2:1 b0:1 " },
                                            { "b/", "", 99, "b/2:1 " },
+                                           { "", "a/x", 1, "a/x/y:1 " },
                                            { "", "a/y", 2, "b-1:1 b.1:1 " },
                                            { NULL } });
 }
