@@ -11,6 +11,7 @@
 #include "backup/repository/bucket.h"
 #include "backup/repository/url.h"
 #include "backup/repository/xml.h"
+#include "base/clock.h"
 
 #define PUT_ID_HEADER "x-ms-meta-mark"
 
@@ -54,7 +55,7 @@ static bool request_make(struct bucket *b, const struct bucket_call *call, struc
     const struct bucket_md5 md5 = bucket_md5(call->body);
     char date[32] = "";
     struct tm utc;
-    if (gmtime_r(&(time_t){ time(NULL) }, &utc) != NULL)
+    if (gmtime_r(&(time_t){ (time_t)(clock_read_ns(CLOCK_REALTIME) / 1000000000) }, &utc) != NULL)
         strftime(date, sizeof date, "%a, %d %b %Y %T GMT", &utc);
     buffer_add_format(&r->target, "/%s%s", b->name, call->key[0] != '\0' ? "/" : "");
     url_encode(&r->target, call->key, "/");
@@ -176,8 +177,9 @@ static enum repository_err put_part(struct bucket_put *put)
     struct bucket_response response;
     snprintf(id, sizeof id, "%s%08x", put->id, (unsigned)put->part_count);
     snprintf(query, sizeof query, "comp=block&blockid=%s", id);
-    buffer_add_format(&put->part_list, "%s<Latest>%s</Latest>",
-                      put->part_count == 0 ? "<BlockList>" : "", id);
+    buffer_add_format(
+        &put->part_list, "%s<Latest>%s</Latest>",
+        put->part_count == 0 ? "<?xml version=\"1.0\" encoding=\"utf-8\"?><BlockList>" : "", id);
     const struct bucket_call call = {
         .method = "PUT", .key = put->key.text, .query = query, .body = buffer_slice(&put->part)
     };

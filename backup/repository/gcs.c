@@ -170,6 +170,16 @@ static void metadata_add(struct buffer *out, const struct bucket_put *put, const
     buffer_add_format(out, md5[0] != '\0' ? ",\"md5Hash\":\"%s\"}" : "}", md5);
 }
 
+/* Replacing an object takes the right to delete it. If the service checks that before the
+ * condition, its refusal shows that the object exists. */
+static enum repository_err refusal_refine(const struct bucket_put *put, enum repository_err err)
+{
+    return err == REPOSITORY_E_DENIED && put->base.mode == REPOSITORY_IF_ABSENT &&
+                   strstr(put->bucket->why.message, "storage.objects.delete") != NULL
+               ? REPOSITORY_E_EXISTS
+               : err;
+}
+
 /* The put's random ID serves as the boundary, since the content cannot include it. */
 static enum repository_err put_whole(struct bucket_put *put)
 {
@@ -190,7 +200,7 @@ static enum repository_err put_whole(struct bucket_put *put)
                                       .body = buffer_slice(&body),
                                       .to = ignored,
                                       .capacity = sizeof ignored };
-    enum repository_err err = bucket_put_create(put, call, &response);
+    enum repository_err err = refusal_refine(put, bucket_put_create(put, call, &response));
     buffer_done(&body);
     return err == REPOSITORY_OK && response.status == RESUME_INCOMPLETE ? malformed(put->bucket)
                                                                         : err;
@@ -216,7 +226,7 @@ static enum repository_err upload_begin(struct bucket_put *put)
                                       .capacity = sizeof ignored };
     enum repository_err err = bucket_call(b, &call, &response);
     if (err != REPOSITORY_OK)
-        return err;
+        return refusal_refine(put, err);
     const char *session = exchange_header(b->exchange, "location");
     session = session != NULL ? strchr(session, '?') : NULL;
     if (session == NULL || strlen(session) > sizeof put->upload_id)

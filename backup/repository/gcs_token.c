@@ -2,10 +2,10 @@
 
 #include <openssl/pem.h>
 #include <stdio.h>
-#include <time.h>
 
 #include "backup/repository/json.h"
 #include "backup/repository/url.h"
+#include "base/clock.h"
 #include "cloud.pb-c.h"
 
 enum {
@@ -46,7 +46,7 @@ static bool signature_add(struct buffer *out, size_t start, const char *pem)
 static bool form_make(const Holdfastpb__GcsKey *key, struct token *ret_form)
 {
     char claims[JWT_PART_BYTES];
-    long long now = time(NULL);
+    long long now = (long long)(clock_read_ns(CLOCK_REALTIME) / 1000000000);
     int size = snprintf(claims, sizeof claims,
                         "{\"iss\":\"%s\",\"aud\":\"%s\",\"iat\":%lld,\"exp\":%lld,"
                         "\"scope\":\"https://www.googleapis.com/auth/devstorage.read_write\"}",

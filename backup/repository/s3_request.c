@@ -5,6 +5,7 @@
 #include "backup/repository/sigv4.h"
 #include "backup/repository/url.h"
 #include "backup/repository/xml.h"
+#include "base/clock.h"
 
 #define PUT_ID_HEADER "x-amz-meta-mark"
 #define LOCK_HEADER   "x-amz-object-lock-retain-until-date"
@@ -18,7 +19,8 @@ static struct date date_in(uint32_t days, const char *format)
 {
     struct date date = { "" };
     struct tm utc = { 0 };
-    time_t then = time(NULL) + (time_t)days * 24 * 60 * 60;
+    time_t then =
+        (time_t)(clock_read_ns(CLOCK_REALTIME) / 1000000000) + (time_t)days * 24 * 60 * 60;
     IGNORE(gmtime_r(&then, &utc) == NULL, "the year has four digits");
     IGNORE(strftime(date.text, sizeof date.text, format, &utc) == 0, "the date always fits");
     return date;

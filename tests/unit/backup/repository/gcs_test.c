@@ -98,6 +98,20 @@ Test(repository_gcs, a_resumable_upload_sends_what_the_service_has_not_kept)
     end(put(BUCKET_PART_BYTES + 1), REPOSITORY_E_EXISTS);
 }
 
+Test(repository_gcs, an_object_that_may_not_be_replaced_exists)
+{
+    static const struct http_step steps[] = {
+        TOKEN("t"),
+        { .expected = { "POST" },
+          .response = "403 No",
+          .body = "{\"error\":{\"message\":\"a@b does not have storage.objects.delete access\"}}" },
+        TOKEN("t"),
+        { .expected = { 0 } },
+    };
+    begin(steps);
+    end(put(1), REPOSITORY_E_EXISTS);
+}
+
 Test(repository_gcs, errors_are_classified)
 {
     static const struct {
