@@ -279,7 +279,7 @@ Test(repository, slow_lists_in_bytewise_order)
                                            { "", "b/2", 99, "b0:1 c/1:1 " },
                                            { "", "a/w", 1, "a/x/y:1 " },
                                            { "d/", "", 99, "" },
-                                           { "b/1", "b", 99, "b/10:1 " },
+                                           { "b/1", "b/0", 99, "b/10:1 " },
                                            { NULL } });
 }
 
@@ -288,7 +288,7 @@ Test(repository, slow_a_name_sorts_by_its_slash)
     listings_check((const char *[]){ "b/2", "b-1", "b.1", "b0", "a/x/y", NULL },
                    (struct listing_row[]){ { "", "", 99, "a/x/y:1 b-1:1 b.1:1 b/2:1 b0:1 " },
                                            { "b", "", 99, "b-1:1 b.1:1 b/2:1 b0:1 " },
-                                           { "b/", "", 99, "b/2:1 " },
+                                           { "b/", "b", 99, "b/2:1 " },
                                            { "", "a/x", 1, "a/x/y:1 " },
                                            { "", "a/y", 2, "b-1:1 b.1:1 " },
                                            { NULL } });
@@ -596,6 +596,18 @@ static void directories_check(const char *first, const char *second, const char 
 Test(repository, a_listing_of_directories_can_be_resumed)
 {
     directories_check("p/a/", "p/a0/", "p/b/");
+}
+
+Test(repository, a_listing_of_directories_can_start_between_them)
+{
+    while (next_kind()) {
+        char name[REPOSITORY_NAME_BYTES_MAX] = "";
+        cr_assert_eq(put("p/01-a/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+        cr_assert_eq(put("p/02-a/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+        cr_assert_eq(repository_list_dirs(repository, "p/", "p/01_", on_first_directory, name),
+                     REPOSITORY_OK);
+        cr_assert_str_eq(name, "p/02-a/");
+    }
 }
 
 Test(repository, a_directory_sorts_by_its_slash)
