@@ -200,10 +200,13 @@ static enum repository_err put_last(struct bucket_put *put)
 
 static const struct bucket_service service = {
     .struct_bytes = sizeof(struct azure_bucket),
-    .options = { "account", "endpoint", "credentials" },
+    .options = { "account", "endpoint", "credentials", "ca" },
     .syntax = "azblob://container/prefix?account=NAME, or ?endpoint=URL, optionally with "
-              "credentials=FILE",
+              "credentials=FILE or ca=FILE",
     .ca_variable = "SSL_CERT_FILE",
+    .identity = "a managed identity",
+    .credentials_file = "a file with a SAS token",
+    .credentials_variables = { "AZURE_STORAGE_SAS_TOKEN", "AZURE_FEDERATED_TOKEN_FILE" },
     .parts_max = 50000,
     .open = options_read,
     .credentials_load = credentials_load,

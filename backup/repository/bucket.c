@@ -34,6 +34,16 @@ const char *bucket_option(const struct bucket *b, const char *name)
     return b->options[i];
 }
 
+bool bucket_option_set(struct bucket *b, const char *name, const char *value, struct error *error)
+{
+    size_t i = option_find(b, name);
+    ASSERT(i < BUCKET_OPTIONS_MAX);
+    if (value != NULL && strlen(value) >= sizeof b->values[i])
+        return error_set(error, "the setting for %s is too long", name);
+    b->options[i] = value != NULL ? memcpy(b->values[i], value, strlen(value) + 1) : NULL;
+    return true;
+}
+
 /* The union of what the services allow. */
 static bool name_is_valid(const char *name)
 {
@@ -90,25 +100,40 @@ bool bucket_endpoint_set(struct bucket *b, const char *endpoint, struct error *e
     if (host_bytes == 0 || end >= sizeof b->host)
         return bucket_url_fail(b, error, "invalid endpoint", endpoint);
     snprintf(b->host, sizeof b->host, "%.*s", (int)host_bytes, host);
+    /* A proxy may drop the default port from the Host header, which would break a signature. */
+    char *port = strrchr(b->host, ':');
+    if (port != NULL && strcmp(port, b->is_secure ? ":443" : ":80") == 0)
+        *port = '\0';
     snprintf(b->root, sizeof b->root, "%.*s", (int)(end - host_bytes), host + host_bytes);
     return true;
 }
 
 /* ---- open and close ---- */
 
-static enum repository_err bucket_init(struct bucket *b, const char *location, struct error *error)
+bool bucket_exchange_open(struct bucket *b, struct error *error)
 {
     b->tokens = (struct token_client){ .is_cancelled = &b->base.is_cancelled,
-                                       .ca_file = token_getenv(b->service->ca_variable) };
+                                       .ca_file = bucket_option(b, "ca") };
+    struct exchange *exchange =
+        exchange_open(&(struct exchange_options){ .is_cancelled = &b->base.is_cancelled,
+                                                  .progress = &b->base.progress,
+                                                  .ca_file = b->tokens.ca_file });
+    if (exchange == NULL)
+        return error_set(error, "out of memory");
+    exchange_close(b->exchange);
+    b->exchange = exchange;
+    return true;
+}
+
+static enum repository_err bucket_init(struct bucket *b, const char *location, struct error *error)
+{
     if (curl_library() == NULL)
         return FAIL(error, REPOSITORY_E_IO,
                     "object storage requires libcurl: install the libcurl4 package");
-    if (!url_parse(b, location, error) || !b->service->open(b, error))
+    if (!bucket_option_set(b, "ca", token_getenv(b->service->ca_variable), error) ||
+        !url_parse(b, location, error) || !b->service->open(b, error))
         return REPOSITORY_E_URL;
-    b->exchange = exchange_open(&(struct exchange_options){ .is_cancelled = &b->base.is_cancelled,
-                                                            .progress = &b->base.progress,
-                                                            .ca_file = b->tokens.ca_file });
-    return b->exchange != NULL ? REPOSITORY_OK : FAIL(error, REPOSITORY_E_NOMEM, "out of memory");
+    return bucket_exchange_open(b, error) ? REPOSITORY_OK : REPOSITORY_E_NOMEM;
 }
 
 enum repository_err bucket_open(const struct bucket_service *service,

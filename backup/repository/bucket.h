@@ -15,6 +15,7 @@
 
 #include "backup/repository/exchange.h"
 #include "backup/repository/kind.h"
+#include "backup/repository/portable.h"
 #include "backup/repository/token.h"
 #include "base/buffer.h"
 
@@ -23,7 +24,7 @@ enum {
     BUCKET_KEY_BYTES_MAX = 2 * REPOSITORY_NAME_BYTES_MAX, /* the prefix and a name */
     BUCKET_QUERY_BYTES_MAX = 8192,
     BUCKET_PUT_ID_BYTES = 33,
-    BUCKET_OPTIONS_MAX = 8,
+    BUCKET_OPTIONS_MAX = 12,
     BUCKET_HEADERS_MAX = 16,
     BUCKET_PART_BYTES = 8 << 20,
 };
@@ -42,11 +43,12 @@ struct bucket {
     struct token_client tokens;
     struct exchange *exchange; /* has the headers of the last response */
     struct error why;
+    bool has_credentials; /* they have been loaded at least once */
     /* Internal. */
-    bool has_credentials;
     char location[BUCKET_URL_BYTES_MAX];
     char words[BUCKET_URL_BYTES_MAX]; /* `location`, split up */
     const char *options[BUCKET_OPTIONS_MAX];
+    char values[BUCKET_OPTIONS_MAX][BUCKET_URL_BYTES_MAX]; /* of bucket_option_set */
 };
 
 /* ---- requests (bucket_call.c) ---- */
@@ -104,6 +106,13 @@ enum repository_err bucket_refusal(struct bucket *b, enum repository_err err, lo
 
 /* Returns the value of one of the service's options, or NULL. */
 const char *bucket_option(const struct bucket *b, const char *name);
+
+/* Copies a value that did not come from the URL, where portable.h then records it. NULL: none. */
+bool bucket_option_set(struct bucket *b, const char *name, const char *value, struct error *error)
+    MUST_USE;
+
+/* Makes the option `ca` take effect. bucket_open has done so for the URL and the environment. */
+bool bucket_exchange_open(struct bucket *b, struct error *error) MUST_USE;
 
 /* Both set `error`, and return false if the URL is invalid. */
 bool bucket_url_fail(const struct bucket *b, struct error *error, const char *what,
@@ -173,13 +182,19 @@ struct bucket_service {
     size_t struct_bytes;
     const char *options[BUCKET_OPTIONS_MAX]; /* the names that the URL may have */
     const char *syntax;                      /* of the URL, for error messages */
-    const char *ca_variable;                 /* names a file of CA certificates */
+    const char *ca_variable;                 /* the default of `ca`, which each service has */
     int parts_max;
+    /* For the warnings of portable.h. */
+    const char *identity;                 /* what a machine needs if the URL has no credentials */
+    const char *credentials_file;         /* what it could name instead */
+    const char *credentials_variables[3]; /* that supply credentials, in order; NULL-terminated */
 
     /* Validates the options, and sets the endpoint. Sends no request to the bucket. */
     bool (*open)(struct bucket *b, struct error *error);
     /* Keeps the old credentials if it fails. */
     bool (*credentials_load)(struct bucket *b, bool *ret_are_new, struct error *error);
+    /* Sets the credentials and their source. NULL: the whole file, or one of the variables. */
+    bool (*credentials_export)(struct bucket *b, struct portable *portable, struct error *error);
     /* Sets `why` if it fails. */
     bool (*request_make)(struct bucket *b, const struct bucket_call *call,
                          struct bucket_request *request);

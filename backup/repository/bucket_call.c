@@ -83,8 +83,8 @@ static enum repository_err exchange_fail(struct bucket *b, enum exchange_err err
         return FAIL(&b->why, REPOSITORY_E_UNAVAILABLE, "no response from %s: %s", b->host, detail);
     case EXCHANGE_E_TRUST:
         return FAIL(&b->why, REPOSITORY_E_IO,
-                    "the certificate of %s is not trusted (%s); set %s to the file with its CA "
-                    "certificate",
+                    "the certificate of %s is not trusted (%s); name the file with its CA "
+                    "certificate in %s, or as ca=FILE in the URL",
                     b->host, detail, b->service->ca_variable);
     case EXCHANGE_E_TOO_LARGE:
         return FAIL(&b->why, REPOSITORY_E_IO, "%s returned more data than was requested", b->host);

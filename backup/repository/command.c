@@ -43,15 +43,18 @@ static int attributes_set(posix_spawnattr_t *attributes)
 
 static int spawn(struct run *run, int input_fd, int output_fd, int error_fd)
 {
+    const struct command *c = run->command;
     char script[4096];
-    char *words[ARGUMENTS_MAX + 5] = { "sh", "-c", script, "sh" };
-    size_t count = 4;
-    for (const char *const *argument = run->command->arguments; *argument != NULL; argument++) {
-        ASSERT(count < ARGUMENTS_MAX + 4);
-        words[count++] = (char *)(uintptr_t)*argument; /* posix_spawn only reads them */
+    const char *shell[ARGUMENTS_MAX + 5] = { "/bin/sh", "-c", script, "sh" };
+    for (size_t i = 0; c->text != NULL && c->arguments[i] != NULL; i++) {
+        ASSERT(i < ARGUMENTS_MAX);
+        shell[4 + i] = c->arguments[i];
     }
-    if (snprintf(script, sizeof script, "%s \"$@\"", run->command->text) >= (int)sizeof script)
+    if (c->text != NULL &&
+        snprintf(script, sizeof script, "%s \"$@\"", c->text) >= (int)sizeof script)
         return E2BIG;
+    /* posix_spawnp only reads them. */
+    char *const *words = (char *const *)(uintptr_t)(c->text != NULL ? shell : c->arguments);
     posix_spawn_file_actions_t actions;
     posix_spawnattr_t attributes;
     posix_spawn_file_actions_init(&actions);
@@ -61,7 +64,7 @@ static int spawn(struct run *run, int input_fd, int output_fd, int error_fd)
                       posix_spawn_file_actions_adddup2(&actions, error_fd, STDERR_FILENO) != 0 ||
                       attributes_set(&attributes)
                   ? ENOMEM
-                  : posix_spawn(&run->pid, "/bin/sh", &actions, &attributes, words, environ);
+                  : posix_spawnp(&run->pid, words[0], &actions, &attributes, words, environ);
     posix_spawn_file_actions_destroy(&actions);
     posix_spawnattr_destroy(&attributes);
     return err;

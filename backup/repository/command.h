@@ -1,4 +1,4 @@
-/* command.h: runs an operator-supplied shell command, and reads its output.
+/* command.h: runs an operator-supplied command, and reads its output.
  *
  * Thread:   any; blocks until the command exits.
  * Bounds:   COMMAND_MS_MAX without output. After that, or on cancellation, the command and its
@@ -20,7 +20,7 @@ enum {
 };
 
 struct command {
-    const char *text;             /* passed to the shell */
+    const char *text;             /* passed to the shell; NULL: `arguments` name a program */
     const char *const *arguments; /* appended to it; NULL-terminated */
     int input_fd;                 /* standard input, borrowed; -1: empty */
     /* Receives standard output; returning false stops the command. If NULL, output is discarded. */

@@ -298,9 +298,12 @@ static void put_abort(struct bucket_put *put)
 
 static const struct bucket_service service = {
     .struct_bytes = sizeof(struct gcs_bucket),
-    .options = { "endpoint", "credentials" },
-    .syntax = "gs://bucket/prefix, optionally with ?credentials=FILE or endpoint=URL",
+    .options = { "endpoint", "credentials", "ca" },
+    .syntax = "gs://bucket/prefix, optionally with ?credentials=FILE, endpoint=URL or ca=FILE",
     .ca_variable = "SSL_CERT_FILE",
+    .identity = "a service account",
+    .credentials_file = "an account's JSON key",
+    .credentials_variables = { "GOOGLE_APPLICATION_CREDENTIALS" },
     .parts_max = 10000,
     .open = options_read,
     .credentials_load = credentials_load,

@@ -4,61 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backup/repository/s3_role.h"
 #include "backup/repository/url.h"
 #include "backup/repository/xml.h"
 
-enum {
-    LOCK_BYTES = 4096,
-    LOCK_DAYS_MAX = 400, /* a lock cannot be undone, and storage costs money */
-};
-
-/* ---- the URL ---- */
-
-/* Returns false unless the text is a number from 1 to LOCK_DAYS_MAX. */
-static bool days_read(const char *text, uint32_t *ret_days)
-{
-    char *end;
-    unsigned long days = strtoul(text, &end, 10);
-    *ret_days = (uint32_t)days;
-    return text[0] >= '0' && text[0] <= '9' && *end == '\0' && days >= 1 && days <= LOCK_DAYS_MAX;
-}
-
-/* Uses virtual-hosted addressing for AWS, and path-style addressing for other servers, which rarely
- * have the necessary DNS records. */
-static bool options_read(struct bucket *b, struct error *error)
-{
-    struct s3_bucket *s3 = (struct s3_bucket *)b;
-    const char *endpoint = bucket_option(b, "endpoint"), *lock = bucket_option(b, "lock");
-    const char *region = bucket_option(b, "region");
-    char aws[BUCKET_URL_BYTES_MAX];
-    region = region != NULL ? region : token_getenv("AWS_REGION");
-    region = region != NULL ? region : "us-east-1";
-    if (snprintf(s3->region, sizeof s3->region, "%s", region) >= (int)sizeof s3->region)
-        return bucket_url_fail(b, error, "invalid region", region);
-    if (lock != NULL && !days_read(lock, &s3->lock_days))
-        return bucket_url_fail(b, error, "invalid lock duration (1 to 400 days)", lock);
-    s3->is_path_style = endpoint != NULL && endpoint[0] != '\0';
-    snprintf(aws, sizeof aws, "https://%s.s3.%s.amazonaws.com", b->name, s3->region);
-    return bucket_endpoint_set(b, s3->is_path_style ? endpoint : aws, error);
-}
-
-static bool credentials_load(struct bucket *b, bool *ret_are_new, struct error *error)
-{
-    struct s3_bucket *s3 = (struct s3_bucket *)b;
-    const char *file = bucket_option(b, "credentials");
-    struct credentials found;
-    bool ok = credentials_find(&found, file, error) ||
-              (file == NULL && iam_role_find(&found, s3->region, &b->tokens, error));
-    if (ok) {
-        *ret_are_new = strcmp(found.key_id, s3->credentials.key_id) != 0 ||
-                       strcmp(found.secret, s3->credentials.secret) != 0 ||
-                       strcmp(found.token, s3->credentials.token) != 0;
-        s3->credentials = found;
-    }
-    explicit_bzero(&found, sizeof found);
-    return ok;
-}
+enum { LOCK_BYTES = 4096 };
 
 /* ---- list ---- */
 
@@ -152,13 +101,18 @@ static enum repository_err s3_lock_days(struct repository *repository, uint32_t 
 
 static const struct bucket_service service = {
     .struct_bytes = sizeof(struct s3_bucket),
-    .options = { "endpoint", "region", "credentials", "lock" },
+    .options = { "endpoint", "region", "addressing", "credentials", "profile", "sts", "ca",
+                 "kms-key", "lock" },
     .syntax = "s3://bucket/prefix?endpoint=https://host:port, optionally with region=, "
-              "credentials=FILE or lock=DAYS",
+              "addressing=path or virtual, credentials=FILE, profile=, sts=URL, ca=FILE, kms-key= "
+              "or lock=DAYS",
     .ca_variable = "AWS_CA_BUNDLE",
+    .identity = "an IAM role",
+    .credentials_file = "a file like ~/.aws/credentials",
     .parts_max = 10000,
-    .open = options_read,
-    .credentials_load = credentials_load,
+    .open = s3_options_read,
+    .credentials_load = s3_credentials_load,
+    .credentials_export = s3_credentials_export,
     .request_make = s3_request_make,
     .refusal_read = s3_refusal_read,
     .stat = s3_stat,

@@ -13,6 +13,15 @@ struct s3_bucket {
     struct credentials credentials;
 };
 
+/* ---- s3_options.c ---- */
+
+bool s3_options_read(struct bucket *b, struct error *error);
+bool s3_credentials_load(struct bucket *b, bool *ret_are_new, struct error *error);
+bool s3_credentials_export(struct bucket *b, struct portable *portable, struct error *error);
+
+/* Sends later requests to the region that a response has named. False: it is invalid, or in use. */
+bool s3_region_follow(struct s3_bucket *s3, const char *region);
+
 /* ---- s3_request.c ---- */
 
 bool s3_request_make(struct bucket *b, const struct bucket_call *call,

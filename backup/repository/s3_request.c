@@ -15,14 +15,14 @@ struct date {
     char text[24];
 };
 
-static struct date date_in(uint32_t days, const char *format)
+static struct date date_in(uint32_t days)
 {
     struct date date = { "" };
     struct tm utc = { 0 };
     time_t then =
         (time_t)(clock_read_ns(CLOCK_REALTIME) / 1000000000) + (time_t)days * 24 * 60 * 60;
     IGNORE(gmtime_r(&then, &utc) == NULL, "the year has four digits");
-    IGNORE(strftime(date.text, sizeof date.text, format, &utc) == 0, "the date always fits");
+    IGNORE(strftime(date.text, sizeof date.text, LOCK_FORMAT, &utc) == 0, "the date always fits");
     return date;
 }
 
@@ -33,6 +33,7 @@ static void headers_add(const struct s3_bucket *s3, const struct bucket_call *ca
                         const char *hash, const char *now, struct bucket_request *r)
 {
     const struct bucket_md5 md5 = bucket_md5(call->body);
+    const char *kms_key = bucket_option(&s3->base, "kms-key");
     if (call->body.size > 0 && md5.text[0] != '\0')
         bucket_header_add(r, "content-md5:%s", md5.text);
     bucket_header_add(r, "host:%s", s3->base.host);
@@ -46,17 +47,21 @@ static void headers_add(const struct s3_bucket *s3, const struct bucket_call *ca
         bucket_header_add(r, PUT_ID_HEADER ":%s", call->put_id);
     if (call->put_id != NULL && s3->lock_days > 0) {
         bucket_header_add(r, "x-amz-object-lock-mode:COMPLIANCE");
-        bucket_header_add(r, LOCK_HEADER ":%s", date_in(s3->lock_days, LOCK_FORMAT).text);
+        bucket_header_add(r, LOCK_HEADER ":%s", date_in(s3->lock_days).text);
     }
     if (s3->credentials.token[0] != '\0')
         bucket_header_add(r, "x-amz-security-token:%s", s3->credentials.token);
+    if (call->put_id != NULL && kms_key != NULL) {
+        bucket_header_add(r, "x-amz-server-side-encryption:aws:kms");
+        bucket_header_add(r, "x-amz-server-side-encryption-aws-kms-key-id:%s", kms_key);
+    }
 }
 
 bool s3_request_make(struct bucket *b, const struct bucket_call *call,
                      struct bucket_request *request)
 {
     const struct s3_bucket *s3 = (struct s3_bucket *)b;
-    const struct date now = date_in(0, "%Y%m%dT%H%M%SZ");
+    const struct sigv4_time now = sigv4_now();
     char hash[SIGV4_HASH_BYTES], authorization[SIGV4_AUTHORIZATION_BYTES];
     if (!sigv4_hash(call->body, hash))
         return error_set(&b->why, "the request cannot be signed");
@@ -111,14 +116,23 @@ static enum repository_err err_of(long status, const char *code)
 
 enum repository_err s3_refusal_read(struct bucket *b, const struct exchange_response *response)
 {
-    char code[64], message[256];
+    struct s3_bucket *s3 = (struct s3_bucket *)b;
+    char code[64], message[256], region[sizeof s3->region];
     xml_find(response->error, "Code", code, sizeof code);
     xml_find(response->error, "Message", message, sizeof message);
-    const char *region = exchange_header(b->exchange, "x-amz-bucket-region");
+    xml_find(response->error, "Region", region, sizeof region);
     enum repository_err err = err_of(response->status, code);
-    if (region != NULL && strcmp(region, ((struct s3_bucket *)b)->region) != 0)
-        return FAIL(&b->why, REPOSITORY_E_IO,
-                    "the bucket is in another region: add region=%.64s to the URL", region);
+    /* A redirect, or a signature for the wrong region. The retry goes to the right one. */
+    if (response->status <= 400 &&
+        s3_region_follow(s3, exchange_header(b->exchange, "x-amz-bucket-region") ?: region))
+        return FAIL(&b->why, REPOSITORY_E_UNAVAILABLE,
+                    "the bucket is in another region: add region=%s to the URL", s3->region);
+    if (strcmp(code, "IllegalLocationConstraintException") == 0)
+        return FAIL(&b->why, err, "add the bucket's region to the URL as region=NAME (%s)",
+                    message);
+    /* The response to HEAD has no body that could say ExpiredToken. */
+    if (response->status == 400 && response->error.size == 0 && s3->credentials.token[0] != '\0')
+        err = REPOSITORY_E_DENIED;
     if (strcmp(code, "NoSuchBucket") == 0)
         return FAIL(&b->why, REPOSITORY_E_IO, "no such bucket; create it first");
     if (strcmp(code, "RequestTimeTooSkewed") == 0)
@@ -136,5 +150,5 @@ bool s3_is_locked(struct bucket *b, const char *key)
     struct bucket_stat stat;
     const char *until =
         s3_stat(b, key, &stat) == REPOSITORY_OK ? exchange_header(b->exchange, LOCK_HEADER) : NULL;
-    return until != NULL && strcmp(until, date_in(0, LOCK_FORMAT).text) > 0;
+    return until != NULL && strcmp(until, date_in(0).text) > 0;
 }

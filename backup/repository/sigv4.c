@@ -3,12 +3,25 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <stdio.h>
+#include <time.h>
 
 #include "base/buffer.h"
+#include "base/clock.h"
 
 #define ALGORITHM "AWS4-HMAC-SHA256"
 
 enum { HASH_BYTES = 32, SCOPE_BYTES = 256, NAMES_BYTES = 512 };
+
+struct sigv4_time sigv4_now(void)
+{
+    struct sigv4_time now = { "" };
+    struct tm utc = { 0 };
+    const time_t seconds = (time_t)(clock_read_ns(CLOCK_REALTIME) / 1000000000);
+    IGNORE(gmtime_r(&seconds, &utc) == NULL, "the year has four digits");
+    IGNORE(strftime(now.text, sizeof now.text, "%Y%m%dT%H%M%SZ", &utc) == 0,
+           "the date always fits");
+    return now;
+}
 
 static void hex_write(const uint8_t hash[HASH_BYTES], char to[SIGV4_HASH_BYTES])
 {

@@ -31,6 +31,11 @@ struct sigv4_signer {
     const char *time;    /* must match the x-amz-date header */
 };
 
+struct sigv4_time {
+    char text[SIGV4_TIME_BYTES];
+};
+struct sigv4_time sigv4_now(void);
+
 bool sigv4_hash(struct slice bytes, char ret_hash[SIGV4_HASH_BYTES]) MUST_USE;
 
 /* Computes the value of the Authorization header. */

@@ -35,16 +35,22 @@ bool token_fetch(const struct token_client *client, const struct token_request *
                  struct token *ret_response)
 {
     bool is_local = request->form == NULL;
-    const char *header =
-        is_local ? request->header : "content-type:application/x-www-form-urlencoded";
+    const char *headers[1 + TOKEN_HEADERS_MAX] = {
+        is_local ? request->header : "content-type:application/x-www-form-urlencoded"
+    };
+    size_t count = headers[0] != NULL;
+    for (const char *const *more = request->form_headers; more != NULL && *more != NULL; more++) {
+        ASSERT(count <= TOKEN_HEADERS_MAX);
+        headers[count++] = *more;
+    }
     const struct exchange_options options = { .is_cancelled = client->is_cancelled,
                                               .ca_file = client->ca_file,
                                               .connect_ms = is_local ? METADATA_CONNECT_MS : 0,
                                               .is_direct = is_local };
     const struct exchange_request http = { .method = request->method,
                                            .url = request->url,
-                                           .headers = &header,
-                                           .header_count = header != NULL,
+                                           .headers = headers,
+                                           .header_count = count,
                                            .body = slice_of_text(is_local ? "" : request->form),
                                            .to = (uint8_t *)ret_response->text,
                                            .capacity = sizeof ret_response->text - 1 };

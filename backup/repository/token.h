@@ -13,7 +13,7 @@
 
 #include "base/error.h"
 
-enum { TOKEN_BYTES_MAX = 16 << 10 };
+enum { TOKEN_BYTES_MAX = 16 << 10, TOKEN_HEADERS_MAX = 4 };
 
 struct token {
     char text[TOKEN_BYTES_MAX]; /* NUL-terminated */
@@ -37,6 +37,7 @@ struct token_request {
     /* The body. Without one, the request is for a metadata service, which is local if it exists at
      * all: it bypasses any proxy, and waits only a second for a connection. */
     const char *form;
+    const char *const *form_headers; /* up to TOKEN_HEADERS_MAX, then NULL; may be NULL */
 };
 
 /* Returns whether the status is 200. The response is the body whatever the status, or "". */

@@ -3,7 +3,6 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "tests/support/http_script.h"
 
@@ -18,11 +17,12 @@ static void begin(const char *variable, const char *path, const struct http_step
     setenv(variable, url, 1);
 }
 
-static void expect_keys(void)
+static void expect_keys(bool (*fetch)(struct credentials *, const struct token_client *,
+                                      struct error *))
 {
     struct credentials found;
     struct error error = { 0 };
-    cr_assert(iam_role_find(&found, "home", &client, &error), "%s", error.message);
+    cr_assert(fetch(&found, &client, &error), "%s", error.message);
     http_script_end();
     cr_assert_str_eq(found.key_id, "id");
     cr_assert_str_eq(found.secret, "a/secret+");
@@ -49,7 +49,7 @@ Test(s3_role, fetches_instance_credentials)
         { .expected = { 0 } },
     };
     begin("AWS_EC2_METADATA_SERVICE_ENDPOINT", "", steps);
-    expect_keys();
+    expect_keys(iam_role_of_instance);
 }
 
 Test(s3_role, fetches_container_credentials)
@@ -62,29 +62,7 @@ Test(s3_role, fetches_container_credentials)
     };
     setenv("AWS_CONTAINER_AUTHORIZATION_TOKEN", "who I am", 1);
     begin("AWS_CONTAINER_CREDENTIALS_FULL_URI", "/v1/credentials", steps);
-    expect_keys();
-}
-
-Test(s3_role, fetches_web_identity_credentials)
-{
-    static const struct http_step steps[] = {
-        { .expected = { "POST / HTTP", "Action=AssumeRoleWithWebIdentity&",
-                        "&WebIdentityToken=a.b-c",
-                        "&RoleArn=arn%3Aaws%3Aiam%3A%3A1%3Arole%2Fbackup&" },
-          .response = "200 OK",
-          .body = "<R><Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>a/secret+"
-                  "</SecretAccessKey><SessionToken>token==</SessionToken></Credentials></R>" },
-        { .expected = { 0 } },
-    };
-    char path[] = "/tmp/holdfast-role-XXXXXX";
-    int fd = mkstemp(path);
-    cr_assert_eq(write(fd, "a.b-c\n", 6), 6);
-    close(fd);
-    setenv("AWS_WEB_IDENTITY_TOKEN_FILE", path, 1);
-    setenv("AWS_ROLE_ARN", "arn:aws:iam::1:role/backup", 1);
-    begin("AWS_ENDPOINT_URL_STS", "", steps);
-    expect_keys();
-    unlink(path);
+    expect_keys(iam_role_of_container);
 }
 
 Test(s3_role, an_error_names_the_endpoint_that_refused)
@@ -95,7 +73,7 @@ Test(s3_role, an_error_names_the_endpoint_that_refused)
     struct credentials found;
     struct error error = { 0 };
     begin("AWS_CONTAINER_CREDENTIALS_FULL_URI", "/x", steps);
-    cr_assert_not(iam_role_find(&found, "home", &client, &error));
+    cr_assert_not(iam_role_of_container(&found, &client, &error));
     http_script_end();
     cr_assert_not_null(strstr(error.message, "/x returned no credentials for this container"), "%s",
                        error.message);

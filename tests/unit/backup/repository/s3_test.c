@@ -53,6 +53,39 @@ Test(repository_s3, puts_in_one_signed_request)
     end();
 }
 
+Test(repository_s3, follows_the_bucket_to_its_region)
+{
+    static const struct http_step steps[] = {
+        { .expected = { "/home/s3/" },
+          .response = "400 Bad Request",
+          .body = "<Error><Code>AuthorizationHeaderMalformed</Code><Region>far</Region></Error>" },
+        { .expected = { "/far/s3/" }, .response = "200 OK" },
+        { .expected = { "/far/s3/" }, .response = "200 OK" },
+        { .expected = { 0 } },
+    };
+    begin(steps);
+    cr_assert_eq(put(), REPOSITORY_OK, "%s", repository_error(repository));
+    cr_assert_eq(put(), REPOSITORY_OK, "%s", repository_error(repository));
+    cr_assert_not(repository_had_outage(repository));
+    end();
+}
+
+Test(repository_s3, signs_the_kms_key_of_a_new_object)
+{
+    static const struct http_step steps[] = {
+        { .expected = { "x-amz-server-side-encryption:aws:kms\r\n", "-aws-kms-key-id:alias/k\r\n",
+                        "x-amz-security-token;x-amz-server-side-encryption;x-amz-server-side-" },
+          .response = "200 OK" },
+        { .expected = { "DELETE", "x-amz-security-token,Signature" }, .response = "200 OK" },
+        { .expected = { 0 } },
+    };
+    setenv("AWS_SESSION_TOKEN", "t", 1);
+    begin_with(steps, "&kms-key=alias/k");
+    cr_assert_eq(put(), REPOSITORY_OK, "%s", repository_error(repository));
+    cr_assert_eq(repository_remove(repository, "x"), REPOSITORY_OK);
+    end();
+}
+
 Test(repository_s3, slow_retries_while_the_server_is_busy)
 {
     static const struct http_step steps[] = {
@@ -112,8 +145,10 @@ Test(repository_s3, slow_errors_include_a_hint)
     } rows[] = {
         { "404 Not Found", ERROR("NoSuchBucket"), REPOSITORY_E_IO, "create it first" },
         { "403 Forbidden", ERROR("RequestTimeTooSkewed"), REPOSITORY_E_DENIED, "clock" },
-        { "400 Bad Request\r\nx-amz-bucket-region: far", ERROR("AuthorizationHeaderMalformed"),
-          REPOSITORY_E_IO, "region=far" },
+        { "400 Bad Request\r\nx-amz-bucket-region: evil.example/",
+          ERROR("AuthorizationHeaderMalformed"), REPOSITORY_E_IO, "AuthorizationHeaderMalformed" },
+        { "400 Bad Request", ERROR("IllegalLocationConstraintException"), REPOSITORY_E_IO,
+          "region=NAME" },
         { "507 Full", NULL, REPOSITORY_E_FULL, "status 507" },
         { "501 Not Implemented", ERROR("NotImplemented"), REPOSITORY_E_UNSUPPORTED,
           "NotImplemented" },
@@ -187,6 +222,9 @@ Test(repository_s3, explains_an_invalid_url)
         { "s3://bucket/a b", "invalid prefix" },
         { "s3://bucket/x?endpoint=host:9000", "http://" },
         { "s3://bucket/x?endpont=http://host", "unknown option" },
+        { "s3://bucket/x?region=a/b", "invalid region" },
+        { "s3://bucket/x?addressing=host", "invalid addressing style" },
+        { "s3://bucket/x?kms-key=a b", "invalid KMS key" },
         { "s3://bucket/x?lock=", "invalid lock duration" },
         { "s3://bucket/x?lock=14d", "invalid lock duration" },
         { "s3://bucket/x?lock=401", "invalid lock duration" },

@@ -1,0 +1,216 @@
+/* The options of an S3 URL. Those that it lacks come from the environment and the profile, as in
+ * boto3. They are looked up with the first credentials, so that opening reads no file, and a file
+ * that is missing fails requests only until it appears. */
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "backup/repository/s3.h"
+#include "backup/repository/s3_profile.h"
+
+#define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+
+enum {
+    LOCK_DAYS_MAX = 400, /* a lock cannot be undone, and storage costs money */
+    DNS_LABEL_BYTES_MAX = 63,
+};
+
+static bool is_made_of(const char *text, const char *letters)
+{
+    return text[0] != '\0' && text[strspn(text, letters)] == '\0';
+}
+
+/* ---- the address ---- */
+
+/* The region becomes part of a host name, and may come from a response. */
+static bool region_is_valid(const struct s3_bucket *s3, const char *region)
+{
+    return is_made_of(region, LETTERS "-_") && strlen(region) < sizeof s3->region;
+}
+
+struct endpoint {
+    char text[128];
+};
+
+static struct endpoint amazon_endpoint(const char *service, const char *region)
+{
+    static const struct {
+        const char *region_prefix, *domain;
+    } partitions[] = {
+        { "cn-", "amazonaws.com.cn" },    { "eusc-", "amazonaws.eu" },
+        { "us-iso-", "c2s.ic.gov" },      { "us-isob-", "sc2s.sgov.gov" },
+        { "eu-isoe-", "cloud.adc-e.uk" }, { "us-isof-", "csp.hci.ic.gov" },
+        { "", "amazonaws.com" },
+    };
+    struct endpoint endpoint;
+    size_t i = 0;
+    while (!text_has_prefix(region, partitions[i].region_prefix))
+        i++;
+    snprintf(endpoint.text, sizeof endpoint.text, "https://%s.%s.%s", service, region,
+             partitions[i].domain);
+    return endpoint;
+}
+
+/* A wildcard certificate covers one label, and an IP address has no names below it. */
+static bool name_fits_host(const struct bucket *b)
+{
+    char host[BUCKET_URL_BYTES_MAX];
+    struct in_addr address;
+    snprintf(host, sizeof host, "%.*s", (int)strcspn(b->host, ":"), b->host);
+    return is_made_of(b->name, b->is_secure ? LETTERS "-" : LETTERS "-.") &&
+           strlen(b->name) <= DNS_LABEL_BYTES_MAX && host[0] != '[' &&
+           inet_pton(AF_INET, host, &address) != 1;
+}
+
+/* By default, only Amazon is addressed by virtual host: others rarely have the DNS records. */
+static bool address_set(struct s3_bucket *s3, struct error *error)
+{
+    struct bucket *b = &s3->base;
+    const char *region = bucket_option(b, "region") ?: "us-east-1";
+    const char *endpoint = bucket_option(b, "endpoint");
+    bool is_amazon = endpoint == NULL || endpoint[0] == '\0';
+    const char *addressing = bucket_option(b, "addressing") ?: "auto";
+    bool is_auto = strcmp(addressing, "auto") == 0, is_virtual = strcmp(addressing, "virtual") == 0;
+    char host[BUCKET_URL_BYTES_MAX];
+    if (!region_is_valid(s3, region))
+        return bucket_url_fail(b, error, "invalid region", region);
+    if (!is_auto && !is_virtual && strcmp(addressing, "path") != 0)
+        return bucket_url_fail(b, error, "invalid addressing style", addressing);
+    memcpy(s3->region, region, strlen(region) + 1);
+    if (!bucket_endpoint_set(b, is_amazon ? amazon_endpoint("s3", region).text : endpoint, error))
+        return false;
+    s3->is_path_style = !(is_auto ? is_amazon : is_virtual) || !name_fits_host(b);
+    if (s3->is_path_style)
+        return true;
+    if (snprintf(host, sizeof host, "%s.%s", b->name, b->host) >= (int)sizeof host)
+        return bucket_url_fail(b, error, "invalid endpoint", b->host);
+    memcpy(b->host, host, sizeof host);
+    return true;
+}
+
+bool s3_region_follow(struct s3_bucket *s3, const char *region)
+{
+    struct error ignored;
+    return region_is_valid(s3, region) && strcmp(region, s3->region) != 0 &&
+           bucket_option_set(&s3->base, "region", region, &ignored) && address_set(s3, &ignored);
+}
+
+/* ---- the URL ---- */
+
+/* Returns false unless the text is a number from 1 to LOCK_DAYS_MAX. */
+static bool days_read(const char *text, uint32_t *ret_days)
+{
+    char *end;
+    unsigned long days = strtoul(text, &end, 10);
+    *ret_days = (uint32_t)days;
+    return text[0] >= '0' && text[0] <= '9' && *end == '\0' && days >= 1 && days <= LOCK_DAYS_MAX;
+}
+
+bool s3_options_read(struct bucket *b, struct error *error)
+{
+    struct s3_bucket *s3 = (struct s3_bucket *)b;
+    const char *lock = bucket_option(b, "lock"), *key = bucket_option(b, "kms-key");
+    if (lock != NULL && !days_read(lock, &s3->lock_days))
+        return bucket_url_fail(b, error, "invalid lock duration (1 to 400 days)", lock);
+    if (key != NULL && !is_made_of(key, LETTERS "-_:/."))
+        return bucket_url_fail(b, error, "invalid KMS key", key);
+    return address_set(s3, error);
+}
+
+/* ---- the environment and the profile ---- */
+
+/* `key` is the service's endpoint_url in a [services] section. Returns NULL for Amazon's own. */
+static const char *endpoint_find(struct s3_profiles *p, const char *profile, const char *variable,
+                                 const char *key)
+{
+    char section[256];
+    const char *ignores = token_getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
+                              ?: s3_profiles_get(p, profile, "ignore_configured_endpoint_urls");
+    if (ignores != NULL && strcasecmp(ignores, "true") == 0)
+        return NULL;
+    snprintf(section, sizeof section, "services %s", s3_profiles_get(p, profile, "services") ?: "");
+    return token_getenv(variable)
+               ?: token_getenv("AWS_ENDPOINT_URL")
+               ?: s3_profiles_get(p, section, key) ?: s3_profiles_get(p, profile, "endpoint_url");
+}
+
+static bool defaults_take(struct s3_bucket *s3, struct s3_profiles *p, struct error *error)
+{
+    struct bucket *b = &s3->base;
+    const char *profile = credentials_profile(bucket_option(b, "profile"));
+    const char *const defaults[][2] = {
+        { "endpoint", endpoint_find(p, profile, "AWS_ENDPOINT_URL_S3", "s3.endpoint_url") },
+        { "sts", endpoint_find(p, profile, "AWS_ENDPOINT_URL_STS", "sts.endpoint_url") },
+        { "region", token_getenv("AWS_REGION")
+                        ?: token_getenv("AWS_DEFAULT_REGION")
+                        ?: s3_profiles_get(p, profile, "region") ?: s3->region },
+        { "addressing", s3_profiles_get(p, profile, "s3.addressing_style") },
+        { "ca", s3_profiles_get(p, profile, "ca_bundle") },
+        /* A file's profile is the same everywhere, but another machine may lack the user's. */
+        { "profile", bucket_option(b, "credentials") != NULL ? profile : NULL },
+    };
+    for (size_t i = 0; i < sizeof defaults / sizeof defaults[0]; i++)
+        if (bucket_option(b, defaults[i][0]) == NULL &&
+            !bucket_option_set(b, defaults[i][0], defaults[i][1], error))
+            return false;
+    return (address_set(s3, error) ||
+            error_wrap(error, "with the AWS_ variables and the profile %s", profile)) &&
+           bucket_exchange_open(b, error);
+}
+
+static bool defaults_load(struct s3_bucket *s3, struct error *error)
+{
+    struct s3_profiles p;
+    s3_profiles_init(&p);
+    bool ok = s3_profiles_read_config(&p, error) &&
+              s3_profiles_read_credentials(&p, bucket_option(&s3->base, "credentials"), error) &&
+              defaults_take(s3, &p, error);
+    s3_profiles_done(&p);
+    return ok;
+}
+
+/* ---- credentials ---- */
+
+static bool credentials_fetch(struct s3_bucket *s3, struct credentials_origin *origin,
+                              bool *ret_are_new, struct error *error)
+{
+    const struct bucket *b = &s3->base;
+    const struct endpoint amazon = amazon_endpoint("sts", s3->region);
+    const struct credentials_search search = {
+        .file = bucket_option(b, "credentials"),
+        .profile = bucket_option(b, "profile"),
+        .sts = { .client = &b->tokens,
+                 .endpoint = bucket_option(b, "sts") ?: amazon.text,
+                 .region = s3->region },
+    };
+    struct credentials found;
+    bool ok = credentials_find(&found, &search, origin, error);
+    if (ok) {
+        *ret_are_new = strcmp(found.key_id, s3->credentials.key_id) != 0 ||
+                       strcmp(found.secret, s3->credentials.secret) != 0 ||
+                       strcmp(found.token, s3->credentials.token) != 0;
+        s3->credentials = found;
+    }
+    explicit_bzero(&found, sizeof found);
+    return ok;
+}
+
+/* Once a request may have been sent, the address stays, whatever becomes of the files. */
+bool s3_credentials_load(struct bucket *b, bool *ret_are_new, struct error *error)
+{
+    struct s3_bucket *s3 = (struct s3_bucket *)b;
+    return (b->has_credentials || defaults_load(s3, error)) &&
+           credentials_fetch(s3, NULL, ret_are_new, error);
+}
+
+bool s3_credentials_export(struct bucket *b, struct portable *portable, struct error *error)
+{
+    struct token *file = &portable->credentials;
+    struct credentials_origin origin = { .profiles = buffer_text(file->text, sizeof file->text) };
+    bool are_new;
+    if (!credentials_fetch((struct s3_bucket *)b, &origin, &are_new, error))
+        return false;
+    snprintf(portable->source, sizeof portable->source, "%s", origin.source);
+    /* AWS_ENDPOINT_URL stands for STS too, which few of its users need. */
+    return origin.has_used_sts || bucket_option_set(b, "sts", NULL, error);
+}
