@@ -3,6 +3,7 @@
 import json
 import pathlib
 import shutil
+import ssl
 import time
 
 import pytest
@@ -205,12 +206,70 @@ def test_credentials_are_shared_and_tested_when_they_change(repository):
     pathlib.Path("aws").write_text(good)
     with Bucket() as bucket:
         ctl("init", "--out", "prod", *MEMBERS, "--backup", f"{bucket.url}&credentials=aws")
-        assert settings("n1")["backup-repository"].endswith("credentials=/etc/holdfast/backup.credentials")
+        assert settings("n1")["backup-repository"] == (
+            f"{bucket.url}&credentials=/etc/holdfast/backup.credentials&region=us-east-1&profile=default")
         assert pathlib.Path("prod/n1/backup.credentials").read_text() == good
         pathlib.Path("prod/files/backup.credentials").write_text(good.replace("secret_access", "secret_acess"))
         assert "new options or credentials" in refusal(*APPLY)
     pathlib.Path("prod/files/backup.credentials").write_text(good)
     assert apply() == [], "the bucket is not needed otherwise"
+
+
+OPS = "[ops]\naws_access_key_id = a\naws_secret_access_key = b\n"
+
+
+@pytest.fixture
+def shell(repository, monkeypatch):
+    """A bucket with a private CA that only this shell can find. Yields the options that reach it."""
+    run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=s3",
+         "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "s3.key", "-out", "s3.crt"])
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain("s3.crt", "s3.key")
+    bucket = Bucket()
+    bucket.socket = tls.wrap_socket(bucket.socket, server_side=True)
+    endpoint = f"https://127.0.0.1:{bucket.server_port}"
+    pathlib.Path(".aws").mkdir()
+    pathlib.Path(".aws/config").write_text(f"[profile ops]\nendpoint_url = {endpoint}\nca_bundle = s3.crt\n")
+    pathlib.Path(".aws/credentials").write_text(OPS.replace("ops", "private") + OPS)
+    monkeypatch.delenv("AWS_CA_BUNDLE", raising=False)
+    monkeypatch.setenv("AWS_PROFILE", "ops")
+    monkeypatch.setenv("AWS_REGION", "far")
+    with bucket:
+        yield f"endpoint={endpoint}&region=far"
+
+
+def test_init_records_what_its_test_took_from_the_shell(shell, monkeypatch):
+    ctl("init", "--out", "prod", *MEMBERS, "--backup", "s3://bucket/a?credentials=.aws/credentials")
+    url = settings("n1")["backup-repository"]
+    assert url == f"s3://bucket/a?credentials=/etc/holdfast/backup.credentials&{shell}&profile=ops&ca=/etc/holdfast/backup.ca"
+    assert url in DESCRIPTION.read_text() and pathlib.Path("prod/n1/backup.credentials").read_text() == OPS
+    shutil.rmtree(".aws")
+    pathlib.Path("s3.crt").unlink()
+    monkeypatch.setenv("AWS_PROFILE", "another")
+    assert "the URL is" not in ctl("backup", "init", "--repository", url.replace("/etc/holdfast", "prod/n1"))
+    assert "contains no archive" in refusal("--context", "prod/operator", "backup", "status")
+    assert "Nothing to change" in ctl(*APPLY)
+
+
+def test_secrets_of_the_shell_are_named_but_not_copied(shell):
+    result = run([HOLDFASTCTL, "init", "--out", "prod", *MEMBERS, "--backup", "s3://bucket/a"])
+    assert "your AWS profile ops, which the machines will not have" in result.stderr.decode()
+    assert settings("n1")["backup-repository"] == f"s3://bucket/a?{shell}&ca=/etc/holdfast/backup.ca"
+    assert [path.name for path in pathlib.Path("prod/files").iterdir()] == ["backup.ca"]
+    assert f"s3://bucket/b?{shell}&ca=s3.crt" in ctl("backup", "init", "--repository", "s3://bucket/b")
+
+
+def test_apply_completes_a_url_that_is_added_later(shell):
+    ctl("init", "--out", "prod", *MEMBERS, "--backup", "none")
+    edit("settings:", 'settings:\n  # s3://bucket/a is new\n  backup-repository: "s3://bucket/a"')
+    before = contents()
+    assert "Set backup-repository to" in ctl(*APPLY, "--dry-run") and contents() == before
+    apply()
+    url = f"s3://bucket/a?{shell}&ca=/etc/holdfast/backup.ca"
+    assert f'# s3://bucket/a is new\n  backup-repository: "{url}"' in DESCRIPTION.read_text()
+    assert settings("n1")["backup-repository"] == url
+    assert pathlib.Path("prod/n1/backup.ca").read_text() == pathlib.Path("s3.crt").read_text()
+    assert "Nothing to change" in ctl(*APPLY)
 
 
 def test_a_backup_can_be_added(repository):

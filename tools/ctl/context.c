@@ -6,7 +6,7 @@
 #include <unistd.h>
 #include <yaml.h>
 
-#include "base/buffer.h"
+#include "backup/repository/portable.h"
 #include "server/daemon/options.h"
 #include "tools/ctl/backup/new_member.h"
 #include "tools/ctl/backup/source.h"
@@ -35,23 +35,27 @@ static bool file_find(const char *dir, const char *name, char ret_path[PATH_MAX]
 
 /* ---- context.yaml ---- */
 
-struct slice context_credentials_of(const char *url)
+/* Puts the directory in front of a relative path, which is part of the value. */
+static bool path_resolve(char value[CONTEXT_VALUE_BYTES], const char *path, const char *dir)
 {
-    static const char option[] = "credentials=";
-    const char *at = strncmp(url, "s3://", 5) == 0 ? strchr(url, '?') : NULL;
-    for (; at != NULL; at = strchr(at + 1, '&'))
-        if (strncmp(at + 1, option, strlen(option)) == 0)
-            return slice_of(at + sizeof option, strcspn(at + sizeof option, "&"));
-    return (struct slice){ 0 };
+    char resolved[CONTEXT_VALUE_BYTES];
+    if (path == NULL || path[0] == '/' || path[0] == '\0')
+        return true;
+    int size =
+        snprintf(resolved, sizeof resolved, "%.*s%s/%s", (int)(path - value), value, dir, path);
+    memcpy(value, resolved, sizeof resolved);
+    return size < CONTEXT_VALUE_BYTES;
 }
 
 static bool value_set(struct context *c, enum context_key key, const char *dir, const char *text)
 {
-    struct buffer value = buffer_text(c->values[key], CONTEXT_VALUE_BYTES);
-    const char *path = keys[key].is_path ? text : (const char *)context_credentials_of(text).data;
-    if (path == NULL || path[0] == '/' || path[0] == '\0')
-        return buffer_add_text(&value, text);
-    return buffer_add_format(&value, "%.*s%s/%s", (int)(path - text), text, dir, path);
+    char *value = c->values[key];
+    bool ok = snprintf(value, CONTEXT_VALUE_BYTES, "%s", text) < CONTEXT_VALUE_BYTES;
+    if (keys[key].is_path)
+        return ok && path_resolve(value, value, dir);
+    for (enum portable_file file = 0; file < PORTABLE_FILE_COUNT; file++)
+        ok = ok && path_resolve(value, (const char *)portable_path(value, file).data, dir);
+    return ok;
 }
 
 static bool entry_read(struct context *c, const char *dir, const yaml_node_t *key,

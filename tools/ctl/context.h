@@ -37,9 +37,6 @@ struct context {
 bool context_read(const char *dir, struct context *ret_context, struct ctl_error *ret_error)
     MUST_USE;
 
-/* Returns the part of a repository URL that names a file of credentials; `data` is NULL: none. */
-struct slice context_credentials_of(const char *url);
-
 /* Sets the flags that neither the command line nor the environment has set, from --context, or else
  * from ~/.config/holdfast or /etc/holdfast. Those two are ignored if the user has named a server
  * that they do not know. */

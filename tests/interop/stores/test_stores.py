@@ -47,6 +47,12 @@ def test_the_contract_holds_with_object_lock(tmp_path):
         contract_check(server.url("locked", "contract") + "&lock=1", "!(removal_is_idempotent_and_frees_the_name)")
 
 
+def test_init_shares_the_credentials(store, tmp_path):
+    ctl("init", "--out", tmp_path / "prod", "--member", "n1=10.0.0.1", "--backup", store.url("backup", "init"))
+    assert "credentials=/etc/holdfast/backup.credentials" in (tmp_path / "prod/n1/holdfast.yaml").read_text()
+    assert "contains no archive" in ctl("--context", tmp_path / "prod/operator", "backup", "status", check=False)
+
+
 def test_backup_and_restore(store):
     url = store.url("backup", "restore")
     noise = random.Random(1).randbytes

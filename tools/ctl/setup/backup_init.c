@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "backup/format/marker.h"
+#include "backup/repository/portable.h"
 #include "backup/repository/probe.h"
 #include "backup/restore/trust.h"
 #include "tools/ctl/backup/key_files.h"
@@ -66,6 +67,21 @@ static bool repository_prepare(const struct ctl *ctl, struct ctl_error *ret_erro
         remedy = NULL;
     *ret_error = (struct ctl_error){ .code = CTL_EXIT_ERROR };
     return backup_repository_prepare(ctl->result, url, remedy, &ret_error->cause);
+}
+
+/* Returns the URL for the members, which do not run in this shell, or NULL. */
+static const char *url_complete(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    static struct portable portable; /* large */
+    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
+    if (portable_is_bucket(url) && !portable_make(&portable, url, &ret_error->cause))
+        return NULL;
+    if (portable_is_bucket(url) && strcmp(portable.url, url) != 0) {
+        url = portable.url;
+        fprintf(ctl->out, "With the options that the test used, the URL is\n    %s\n\n", url);
+    }
+    output_text(ctl->result, "repository", url);
+    return url;
 }
 
 /* ---- the keys ---- */
@@ -204,6 +220,9 @@ static bool init(const struct ctl *ctl, struct ctl_error *ret_error)
         !path_check(standby_path, ret_error) || !recovery_path_check(recovery_path, ret_error) ||
         !repository_prepare(ctl, ret_error))
         return false;
+    const char *url = url_complete(ctl, ret_error);
+    if (url == NULL)
+        return false;
     if (path[0] == '\0') {
         fputs("No keys were generated, because --keys was not given. Members that run without\n"
               "--backup-keys neither encrypt nor sign the backup.\n",
@@ -221,7 +240,7 @@ static bool init(const struct ctl *ctl, struct ctl_error *ret_error)
             "\n"
             "Copy %s to every member, and start the members with\n"
             "    --backup-repository='%s' --backup-keys=%s\n",
-            path, ctl_flag_text(&ctl->args, &source_repository_flag), path);
+            path, url, path);
     if (standby_path[0] != '\0')
         fprintf(ctl->out,
                 "Use %s on standbys instead. It can decrypt the backup, so keep it secret.\n",

@@ -12,7 +12,8 @@
 #include "base/checksum.h"
 #include "tools/ctl/setup/backup_init.h"
 
-#define NODE_FILE(name) CONTEXT_NODE_DIR "/" name
+#define NODE_FILE(name)    CONTEXT_NODE_DIR "/" name
+#define REPOSITORY_CA_FILE "repository.ca"
 
 /* The ledger comes first, so that a machine has it before anything that it records. */
 static const char generated_files[] =
@@ -70,6 +71,7 @@ bool deployment_open(struct deployment *d, const char *dir, struct error *error)
     *d = (struct deployment){ .files = { .dir = dir },
                               .shared_files = "",
                               .renewals = "",
+                              .text_as_read = "",
                               .notes = "",
                               .advice = "",
                               .error = error };
@@ -122,6 +124,7 @@ bool deployment_read(struct deployment *d)
     if (!ledger || !required_text(d, "operator/" DEPLOYMENT_CA_FILE) ||
         !description_parse(now, path, text, d->error))
         return false;
+    d->text_as_read = text;
     if (!ledger_parse(&d->ledger, ledger, d->error))
         return error_wrap(d->error, "%.300s", files_path(&d->files, "operator/" LEDGER_FILE));
     const struct ledger_event *last = ledger_find(d->ledger.first, LEDGER_APPLIED, NULL);
@@ -140,45 +143,44 @@ bool deployment_read(struct deployment *d)
 
 /* ---- repositories ---- */
 
-/* Returns the name of the shared file that a repository's URL has as its credentials, or NULL. */
-static const char *credentials_name(const char *url)
+static const char *access_digest(struct deployment *d, const char *key)
 {
-    const char *path = str_of(context_credentials_of(url));
-    return text_has_prefix(path, NODE_FILE("")) ? path + strlen(NODE_FILE("")) : NULL;
+    const char *url = description_value(&d->description, NULL, key);
+    uint64_t sum = 0;
+    for (enum portable_file file = 0; file < PORTABLE_FILE_COUNT; file++) {
+        const char *name = repository_url_shared_file(url, file);
+        if (name)
+            sum = checksum(files_get(&d->files, str_format("files/%s", name)), sum);
+    }
+    return str_format("%016" PRIx64, checksum(slice_of_text(url), sum));
 }
 
-/* Returns the URL with another directory for those credentials. */
-static const char *url_for(const char *url, const char *dir)
+static bool shared_files_check(struct deployment *d, const char *key, const char *url)
 {
-    const char *at = (const char *)context_credentials_of(url).data;
-    if (credentials_name(url) == NULL)
-        return url;
-    return str_format("%.*s%s%s", (int)(at - url), url, dir, at + strlen(NODE_FILE("")));
-}
-
-static const char *access_digest(struct deployment *d, const char *url)
-{
-    const char *name = credentials_name(url);
-    struct slice credentials =
-        name ? files_get(&d->files, str_format("files/%s", name)) : (struct slice){ 0 };
-    return str_format("%016" PRIx64, checksum(slice_of_text(url), checksum(credentials, 0)));
+    for (enum portable_file file = 0; file < PORTABLE_FILE_COUNT && !d->imports_files; file++) {
+        const char *name = repository_url_shared_file(url, file);
+        if (name && !str_list_has(d->shared_files, name))
+            return error_set(d->error, "%s names the %s %.100s, but %.300s lacks that file", key,
+                             portable_file_options[file], name, files_path(&d->files, "files"));
+    }
+    return true;
 }
 
 /* A node starts even with wrong options or credentials, and its backup would stop. */
 static bool access_check(struct deployment *d, const char *key, const char *url)
 {
     struct repository *repository;
-    const char *digest = access_digest(d, url);
-    if (!strchr(url, '?') || ledger_find(d->ledger.first, LEDGER_REPOSITORY, digest))
+    if (!portable_is_bucket(url) ||
+        ledger_find(d->ledger.first, LEDGER_REPOSITORY, access_digest(d, key)))
         return true;
-    bool ok = repository_open(&repository, url_for(url, files_path(&d->files, "files/")),
-                              d->error) == REPOSITORY_OK;
+    const char *here = repository_url_complete(d, key);
+    bool ok = here && repository_open(&repository, here, d->error) == REPOSITORY_OK;
     if (ok) {
         ok = probe_run(repository, d->error) == REPOSITORY_OK;
         repository_close(repository);
     }
     if (ok)
-        ledger_add(&d->ledger, LEDGER_REPOSITORY, digest);
+        ledger_add(&d->ledger, LEDGER_REPOSITORY, access_digest(d, key));
     return ok || error_wrap(d->error, "%s, with its new options or credentials", key);
 }
 
@@ -188,24 +190,23 @@ static bool repository_prepare(struct deployment *d, const char *key, bool needs
 {
     const char *url = description_value(&d->description, NULL, key);
     const char *digest = str_format("%016" PRIx64, checksum(slice_of(url, strcspn(url, "?")), 0));
-    const char *credentials = credentials_name(url);
-    if (credentials && !str_list_has(d->shared_files, credentials))
-        return error_set(d->error, "%s names the credentials %.100s, but %.300s lacks that file",
-                         key, credentials, files_path(&d->files, "files"));
+    if (!shared_files_check(d, key, url))
+        return false;
     if (url[0] == '\0' || ledger_find(d->ledger.first, LEDGER_REPOSITORY, digest))
         return (!needs_keys || required_text(d, "operator/members.keys")) &&
                access_check(d, key, url);
-    if (!backup_repository_prepare(
-            str_equal(key, "witness") ? NULL : d->report,
-            url_for(url, files_path(&d->files, "files/")),
+    const char *here = repository_url_complete(d, key);
+    if (!here ||
+        !backup_repository_prepare(
+            str_equal(key, "witness") ? NULL : d->report, here,
             needs_keys ? "choose another prefix or directory for a new cluster or, to recover the "
                          "directory of the existing one, see `holdfastctl help pull`"
                        : NULL,
             d->error))
         return error_wrap(d->error, "%s", key);
     ledger_add(&d->ledger, LEDGER_REPOSITORY, digest);
-    if (strchr(url, '?'))
-        ledger_add(&d->ledger, LEDGER_REPOSITORY, access_digest(d, url));
+    if (portable_is_bucket(url))
+        ledger_add(&d->ledger, LEDGER_REPOSITORY, access_digest(d, key));
     return !needs_keys || archive_keys_create(d);
 }
 
@@ -344,12 +345,20 @@ static bool client_generate(struct deployment *d, const char *name)
 /* The operator's credentials begin as a copy of the machines', and may be given more rights. */
 static bool operator_generate(struct deployment *d)
 {
-    const char *credentials = credentials_name(repository_of(d));
+    const char *url = repository_of(d);
+    const char *credentials = repository_url_shared_file(url, PORTABLE_CREDENTIALS);
+    const char *ca = repository_url_shared_file(url, PORTABLE_CA);
     const char *own = credentials ? str_format("operator/%s", credentials) : NULL;
     if (own && !files_text(&d->files, own))
         files_put(&d->files, own, files_get(&d->files, str_format("files/%s", credentials)), 0600);
-    files_put(&d->files, "operator/" CONTEXT_FILE,
-              slice_of_text(context_of(d, "root", url_for(repository_of(d), ""))), 0644);
+    if (credentials)
+        url = repository_url_with_path(url, PORTABLE_CREDENTIALS, credentials);
+    if (ca) {
+        files_put(&d->files, "operator/" REPOSITORY_CA_FILE,
+                  files_get(&d->files, str_format("files/%s", ca)), 0644);
+        url = repository_url_with_path(url, PORTABLE_CA, REPOSITORY_CA_FILE);
+    }
+    files_put(&d->files, "operator/" CONTEXT_FILE, slice_of_text(context_of(d, "root", url)), 0644);
     return authority_certify(d, "operator/root", "root", "");
 }
 
@@ -441,7 +450,8 @@ static bool generation_record(struct deployment *d)
     /* An edit that was saved while the plan was on the screen must not be overwritten. */
     struct files fresh = { .dir = d->files.dir };
     const char *text = files_text(&d->files, DESCRIPTION_FILE);
-    if (last && !slice_is_text(files_get(&fresh, DESCRIPTION_FILE), text))
+    const struct slice saved = files_get(&fresh, DESCRIPTION_FILE);
+    if (last && !slice_is_text(saved, text) && !slice_is_text(saved, d->text_as_read))
         return error_set(d->error, DESCRIPTION_FILE " has changed meanwhile; repeat the command");
     ledger_add(&d->ledger, LEDGER_APPLIED, str_format("%" PRIu64, generation),
                d->description.digest, d->shared_files, user_name());

@@ -15,6 +15,7 @@
 #define TOOLS_CTL_SETUP_DEPLOYMENT_H
 
 #include "backup/format/keys.h"
+#include "backup/repository/portable.h"
 #include "tools/ctl/context.h"
 #include "tools/ctl/setup/description.h"
 #include "tools/ctl/setup/files.h"
@@ -37,6 +38,8 @@ struct deployment {
     const char *renewals;     /* the names whose certificates to reissue, or "all" */
     const char *notes;        /* lines */
     const char *advice;       /* paragraphs: what the operator must do afterwards */
+    const char *text_as_read; /* the description, before its URLs were completed */
+    bool imports_files;       /* the paths in the URLs are this machine's, as given to `init` */
     struct output *report;    /* for the test of a new repository; may be NULL */
     struct error *error;
 };
@@ -69,6 +72,18 @@ void deployment_retire(struct deployment *d, const char *name, const char *host)
 
 void deployment_note(struct deployment *d, const char *line);
 void deployment_advise(struct deployment *d, const char *paragraph); /* unless it has already */
+
+/* ---- repository_url.c ---- */
+
+/* Returns the name in files/ of a file that the URL names, or NULL. */
+const char *repository_url_shared_file(const char *url, enum portable_file file);
+
+/* Returns the URL with another path for a file that it names. */
+const char *repository_url_with_path(const char *url, enum portable_file file, const char *path);
+
+/* Adds the options that this shell supplies to a setting's URL in the description, and shares their
+ * files. Warns of what else the machines need. Returns the URL to test on this machine, or NULL. */
+const char *repository_url_complete(struct deployment *d, const char *key) MUST_USE;
 
 /* ---- authority.c ---- */
 

@@ -50,39 +50,19 @@ static const char *machines_of(const struct ctl_args *args, const struct flag *f
 static void access_warn(const struct ctl *ctl, const char *url)
 {
     static const char writable[] = "file:///srv/backup/"; /* deploy/systemd/holdfast.service */
-    if (text_has_prefix(url, "s3://") && context_credentials_of(url).data == NULL)
-        fputs("Warning: the machines will need an IAM role for the bucket. To give them a file "
-              "like ~/.aws/credentials instead, start over with credentials=FILE in the URL's "
-              "query.\n",
-              ctl->errors);
     if (text_has_prefix(url, "file://") && !text_has_prefix(str_format("%s/", url), writable))
         fputs("Warning: the service can write only to /srv/backup. For another directory, add "
               "ReadWritePaths= with `systemctl edit holdfast holdfast-backup@`.\n",
               ctl->errors);
 }
 
-/* Returns the setting's line, or NULL. Any credentials become one of the shared files. */
-static const char *repository_of(const struct ctl *ctl, struct deployment *d,
-                                 const struct flag *flag, const char *key)
+/* Returns the setting's line. The test of the repository completes its URL (repository_url.c). */
+static const char *repository_of(const struct ctl *ctl, const struct flag *flag, const char *key)
 {
     const char *url = ctl_flag_text(&ctl->args, flag);
-    struct slice given = context_credentials_of(url);
     if (url[0] == '\0' || str_equal(url, "none"))
         return "";
     access_warn(ctl, url);
-    if (given.data != NULL) {
-        const char *path = str_of(given);
-        const char *name = str_format("%s.credentials", flag->name);
-        struct files here = { .dir = path[0] == '/' ? "/" : "." };
-        if (files_text(&here, path) == NULL) {
-            error_set(d->error, "--%s: cannot read the credentials in %.300s", flag->name, path);
-            return NULL;
-        }
-        files_put(&d->files, str_format("files/%s", name), files_get(&here, path), 0600);
-        d->shared_files = str_join(d->shared_files, ",", name);
-        url = str_format("%.*s" CONTEXT_NODE_DIR "/%s%s", (int)((const char *)given.data - url),
-                         url, name, (const char *)given.data + given.size);
-    }
     return str_format("  %s: %s\n", key, description_quote(url));
 }
 
@@ -91,13 +71,13 @@ static const char *description_of(const struct ctl *ctl, struct deployment *d)
     const struct ctl_args *args = &ctl->args;
     const char *members = machines_of(args, &member_flag, d->error);
     const char *standbys = machines_of(args, &standby_flag, d->error);
-    const char *backup = repository_of(ctl, d, &backup_flag, "backup-repository");
-    const char *witness = repository_of(ctl, d, &witness_flag, "witness");
+    const char *backup = repository_of(ctl, &backup_flag, "backup-repository");
+    const char *witness = repository_of(ctl, &witness_flag, "witness");
     const char *clients = "";
     for (size_t i = 0; i < args->list_count; i++)
         if (args->lists[i].flag == &client_flag)
             clients = str_format("%s  - %s\n", clients, description_quote(args->lists[i].text));
-    if (!members || !standbys || !backup || !witness)
+    if (!members || !standbys)
         return NULL;
     return str_format(
         "# To change the cluster, edit this file and run `holdfastctl apply` on its directory.\n"
@@ -147,20 +127,15 @@ static bool ledger_begin(struct deployment *d)
     return true;
 }
 
-/* The test of the repository reads the credentials from their new place. */
 static bool files_create(struct deployment *d, const char *text)
 {
+    d->imports_files = true;
+    /* Creates the directory, so that one that cannot be written fails before a repository is
+     * marked. */
     if (!files_commit(&d->files, d->error))
         return false;
     files_put(&d->files, DESCRIPTION_FILE, slice_of_text(text), 0644);
-    if (ledger_begin(d) && authority_rotate(d) && deployment_commit(d, true))
-        return true;
-    struct files written = { .dir = d->files.dir };
-    struct error ignored;
-    for (const char *rest = d->shared_files, *name; (name = str_next(&rest, ',')) != NULL;)
-        files_put(&written, str_format("files/%s", name), (struct slice){ 0 }, 0);
-    IGNORE(files_commit(&written, &ignored), "the first error matters more");
-    return false;
+    return ledger_begin(d) && authority_rotate(d) && deployment_commit(d, true);
 }
 
 static enum ctl_exit init_run(struct ctl *ctl)
@@ -194,7 +169,8 @@ const struct ctl_command ctl_init_command = {
         "Tests the repository, and writes cluster.yaml, from which `apply` creates and later\n"
         "changes the cluster. The directory `operator` has the CA, the recovery key and a\n"
         "context for --context.\n"
-        "If an S3 URL has the option credentials=FILE, each machine gets a copy of that file.",
+        "A bucket's URL is recorded with the options that the test took from this shell. With\n"
+        "credentials=FILE in the URL, each machine gets the credentials that were used.",
     .examples = "holdfastctl init --member n1=10.0.0.1,zone=a --member n2=10.0.0.2,zone=b --member "
                 "n3=10.0.0.3,zone=c --backup s3://bucket/prod --out prod",
     .is_action = true,

@@ -1,0 +1,100 @@
+/* The URLs in cluster.yaml. They name their files by the paths on the machines, and have every
+ * option that their test took from the operator's shell, which the service does not share. */
+#include <stdio.h>
+
+#include "tools/ctl/setup/deployment.h"
+
+#define SHARED_DIR CONTEXT_NODE_DIR "/"
+
+const char *repository_url_shared_file(const char *url, enum portable_file file)
+{
+    const char *path = str_of(portable_path(url, file));
+    return text_has_prefix(path, SHARED_DIR) ? path + strlen(SHARED_DIR) : NULL;
+}
+
+const char *repository_url_with_path(const char *url, enum portable_file file, const char *path)
+{
+    const struct slice old = portable_path(url, file);
+    const char *at = (const char *)old.data;
+    return str_format("%.*s%s%s", (int)(at - url), url, path, at + old.size);
+}
+
+/* Returns the URL with the paths that its shared files have on this machine. */
+static const char *url_here(const struct deployment *d, const char *url)
+{
+    for (enum portable_file file = 0; file < PORTABLE_FILE_COUNT && !d->imports_files; file++) {
+        const char *name = repository_url_shared_file(url, file);
+        if (name)
+            url = repository_url_with_path(url, file,
+                                           files_path(&d->files, str_format("files/%s", name)));
+    }
+    return url;
+}
+
+/* Copies a local file to files/, and returns the path that it will have on the machines or NULL. */
+static const char *file_share(struct deployment *d, const char *key, const struct portable *p,
+                              enum portable_file file)
+{
+    const char *path = str_of(portable_path(p->url, file));
+    const char *name =
+        str_format("%.*s.%s", (int)strcspn(key, "-"), key, portable_file_options[file]);
+    struct files here = { .dir = path[0] == '/' ? "/" : "." };
+    const struct slice contents =
+        file == PORTABLE_CREDENTIALS ? slice_of_text(p->credentials.text) : files_get(&here, path);
+    if (contents.data == NULL) {
+        error_set(d->error, "cannot read %.300s", path);
+        return NULL;
+    }
+    files_put(&d->files, str_format("files/%s", name), contents, 0600);
+    if (!str_list_has(d->shared_files, name))
+        d->shared_files = str_join(d->shared_files, ",", name);
+    deployment_note(d, str_format("Copy %s to files/%s", path, name));
+    return str_format(SHARED_DIR "%s", name);
+}
+
+/* Keeps the operator's comments and layout. The URL may also appear in a comment or as part of
+ * another, so the parser decides which occurrence is the setting. */
+static bool description_rewrite(struct deployment *d, const char *key, const char *url)
+{
+    static struct description edited; /* large */
+    struct error ignored;
+    const char *text = files_text(&d->files, DESCRIPTION_FILE);
+    const char *old = description_quote(description_value(&d->description, NULL, key));
+    for (const char *at = strstr(text, old); at != NULL; at = strstr(at + 1, old)) {
+        const char *attempt = str_format("%.*s%s%s", (int)(at - text), text, description_quote(url),
+                                         at + strlen(old));
+        if (!description_parse(&edited, DESCRIPTION_FILE, attempt, &ignored) ||
+            !str_equal(description_value(&edited, NULL, key), url))
+            continue;
+        d->description = edited;
+        files_put(&d->files, DESCRIPTION_FILE, slice_of_text(attempt), 0644);
+        deployment_note(d, str_format("Set %s to %s, as it was tested", key, url));
+        return true;
+    }
+    return error_set(d->error, "the test took options from this shell; write the URL as %s", url);
+}
+
+const char *repository_url_complete(struct deployment *d, const char *key)
+{
+    static struct portable p; /* large */
+    const char *given = description_value(&d->description, NULL, key);
+    if (!portable_is_bucket(given))
+        return given;
+    if (!portable_make(&p, url_here(d, given), d->error))
+        return NULL;
+    const char *url = p.url;
+    for (enum portable_file file = 0; file < PORTABLE_FILE_COUNT; file++) {
+        const struct slice written = portable_path(given, file);
+        if (portable_path(url, file).data == NULL)
+            continue;
+        const char *path =
+            written.data && !d->imports_files ? str_of(written) : file_share(d, key, &p, file);
+        if (path == NULL)
+            return NULL;
+        url = repository_url_with_path(url, file, path);
+    }
+    if (error_is_set(&p.warning))
+        fprintf(stderr, "Warning: %s: %s\n", key, p.warning.message);
+    return str_equal(url, given) || description_rewrite(d, key, url) ? str_format("%s", p.url)
+                                                                     : NULL;
+}
