@@ -4,12 +4,14 @@
 
 #include "state/keyspace/apply.h"
 #include "state/machine/machine.h"
+#include "state/machine/witness_terms.h"
 
 /* Cluster-wide tables. They share their numbers with enum keyspace_table. */
 enum machine_table {
     MACHINE_TABLE_ALARMS = 1,
     MACHINE_TABLE_REPL_SLOTS = 4,
     MACHINE_TABLE_INCIDENTS = 13,
+    MACHINE_TABLE_WITNESS_TERMS = 14,
 };
 
 /* An entry that has spilled goes through SPILLED, COMPLETE and PUBLISHING. A background delete
@@ -46,6 +48,7 @@ struct machine {
     struct machine_alarms alarms;
     struct replication_slots repl_slots;
     struct succession succession;
+    struct witness_terms witness_terms;
     /* The entry being applied. It is decoded once, however many slices it takes. */
     const Holdfastpb__Command *command;
     struct arena command_arena;
@@ -82,7 +85,11 @@ machine_apply_fn machine_apply_incident; /* incident.c */
 
 keyspace_load_fn machine_alarm_load;
 keyspace_load_fn machine_incidents_load;
+keyspace_load_fn machine_witness_terms_load;
 keyspace_load_fn replication_slot_load;
+
+/* Call with the first entry of each term. */
+enum machine_err machine_witness_terms_on_term(struct machine_write *w) MUST_USE;
 
 /* Applies a RAFT_ENTRY_CONFIG. */
 enum machine_err machine_apply_config(struct machine_write *w, uint64_t index) MUST_USE;

@@ -33,6 +33,7 @@ static enum machine_err create(struct machine **ret_m, struct kv *kv, struct mem
         { MACHINE_TABLE_ALARMS, machine_alarm_load },
         { MACHINE_TABLE_REPL_SLOTS, replication_slot_load },
         { MACHINE_TABLE_INCIDENTS, machine_incidents_load },
+        { MACHINE_TABLE_WITNESS_TERMS, machine_witness_terms_load },
         { 0 },
     };
     struct machine *m = calloc(1, sizeof *m);
@@ -526,12 +527,18 @@ static enum machine_err apply_payload(struct machine_write *w, struct command_re
                : apply_command(w, m->command, reply);
 }
 
+static enum machine_err apply_noop(struct machine_write *w, const struct entry_header *header)
+{
+    enum machine_err err = succession_on_term(w, header->request_id);
+    return err == MACHINE_OK ? machine_witness_terms_on_term(w) : err;
+}
+
 static enum machine_err apply_entry(struct machine_write *w, const struct entry_header *header,
                                     struct command_reply *reply)
 {
     switch (header->type) {
     case RAFT_ENTRY_NOOP:
-        return succession_on_term(w, header->request_id);
+        return apply_noop(w, header);
     case RAFT_ENTRY_COMMAND:
         return apply_payload(w, reply);
     case RAFT_ENTRY_CONFIG:
