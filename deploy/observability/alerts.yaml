@@ -391,6 +391,13 @@ groups:
           summary: "the cluster is running on one site, which alone has the latest writes"
           runbook: docs/runbook.md#holdfastonesite
 
+      - alert: HoldfastSplitBrain
+        expr: holdfast_split_brain{job!=""} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has stopped writes: the witness elected two leaders"
+          runbook: docs/runbook.md#holdfastsplitbrain
+
       - alert: HoldfastStandbyBehind
         expr: holdfast_standby_behind_seconds{job!=""} > 60
         for: 2m

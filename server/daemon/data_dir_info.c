@@ -177,6 +177,7 @@ static void read_directory(struct data_dir_info *s, struct io *io, int fd,
     }
     s->cluster_id = s->log.cluster_id = record->cluster_id;
     s->member_id = record->member_id;
+    s->has_split_brain = record->split_brain.count > 0;
     if (!record_has_joined(record))
         s->initial_voters = bootstrap_voter_count(
             slice_of(record->bootstrap, record->bootstrap_bytes), record->member_id);

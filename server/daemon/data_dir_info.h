@@ -19,6 +19,7 @@ struct data_dir_info {
     const char *dir;
     struct error why;     /* why the directory is unusable; unset if it is usable */
     bool is_inaccessible; /* locked, etcd's, or its key is missing: it could still be the best */
+    bool has_split_brain; /* server/cluster/split_brain.h */
     uint64_t cluster_id;
     uint64_t member_id;
     struct raft_pos last; /* of the log */

@@ -19,6 +19,7 @@
 #include "server/cluster/root_user.h"
 #include "server/cluster/scrub.h"
 #include "server/cluster/spare.h"
+#include "server/cluster/split_brain.h"
 #include "server/cluster/transfer.h"
 #include "server/cluster/waiting.h"
 #include "server/daemon/peer_endpoints.h"
@@ -49,7 +50,7 @@
 /* Modules receive each event in this order. Forcing a new cluster takes precedence over raising the
  * feature level, which takes precedence over a membership change. `propose` must be the last to
  * handle an election, since it may step Raft. A peer with another history is refused before its
- * disk is recorded. */
+ * disk is recorded, and a split brain is recorded before anyone can yield. */
 const struct node_module *const daemon_modules[] = {
     &node_transition_module,
     &node_core_module,
@@ -80,6 +81,7 @@ const struct node_module *const daemon_modules[] = {
     &node_snapshot_install_module,
     &node_transfer_module,
     &node_close_module,
+    &node_split_brain_module,
     &node_conflict_module,
     &node_forming_module,
     &node_blank_module,

@@ -26,7 +26,8 @@ struct start_mode role_options_start_mode(const struct node_record *r, const str
                                           const struct membership *group)
 {
     bool force = flags->force_new_cluster;
-    bool rolls_forward = force && flags->backup_repositories.count > 0;
+    /* After a split brain, the archive may have the other site's entries under the same terms. */
+    bool rolls_forward = force && flags->backup_repositories.count > 0 && r->split_brain.count == 0;
     bool requires_auth =
         (flags->require_auth || flags->backup_keys[0] != '\0') && !flags->standby_allow_no_auth;
     if (flags->fork_of[0] != '\0')

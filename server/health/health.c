@@ -72,7 +72,9 @@ static void headline_write(struct health *h)
 {
     const struct health_finding *in_doubt = finding_of(h, "operations", HEALTH_FAILED);
     const struct health_finding *pending = finding_of(h, "operations", HEALTH_WARNING);
-    if (in_doubt)
+    if (!h->leader && health_split_brain(h) != 0)
+        headline_set(h, HEALTH_FAILED, "Unavailable: split brain");
+    else if (in_doubt)
         headline_set(h, HEALTH_FAILED, "In doubt: %s", in_doubt->message);
     else if (pending)
         headline_set(h, h->leader && !h->outage ? HEALTH_WARNING : HEALTH_FAILED, "Pending: %s",

@@ -28,6 +28,9 @@ void health_judge_losses(struct health *h);
 void health_run_checks(struct check *c);
 void health_judge_recovery(const struct check *c);
 
+/* Returns the set of members that have stopped after a split brain. */
+uint32_t health_split_brain(const struct health *h);
+
 void health_check_orders(const struct check *c);
 void health_check_quorum(const struct check *c);
 void health_check_failure_domains(const struct check *c);

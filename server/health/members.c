@@ -280,7 +280,11 @@ static void check_state(const struct check *c, const struct health_member *m)
 
 static void check_member(const struct check *c, const struct health_member *m)
 {
-    check_state(c, m);
+    if (health_is_set(m, "holdfast_split_brain"))
+        health_note(c, HEALTH_FAILED, "Do not delete its data (runbook: HoldfastSplitBrain).",
+                    "%s has stopped after a split brain", m->name);
+    else
+        check_state(c, m);
     if (m->listed->is_in_maintenance)
         health_note(
             c, HEALTH_WARNING,
@@ -353,6 +357,27 @@ static void check_leaderless(const struct check *c)
                     h->voters, h->quorum_size);
 }
 
+uint32_t health_split_brain(const struct health *h)
+{
+    uint32_t set = 0;
+    for (size_t i = 0; i < h->count; i++)
+        set |= (uint32_t)health_is_set(&h->members[i], "holdfast_split_brain") << i;
+    return set;
+}
+
+/* It replaces the other findings, whose advice to repair the network or a member would mislead. */
+static void note_split_brain(const struct check *c)
+{
+    char names[HEALTH_TEXT_BYTES];
+    struct buffer list = buffer_text(names, sizeof names);
+    health_add_names(&list, c->health, health_split_brain(c->health));
+    health_note(c, HEALTH_FAILED,
+                "Do not delete any data. Choose a site, and force a new cluster from it (runbook: "
+                "HoldfastSplitBrain).",
+                "the witness elected two leaders in one term, and writes have stopped at %s",
+                names);
+}
+
 void health_check_quorum(const struct check *c)
 {
     const struct health *h = c->health;
@@ -364,6 +389,10 @@ void health_check_quorum(const struct check *c)
         return;
     }
     check_endpoints(c);
+    if (!h->leader && health_split_brain(h) != 0) {
+        note_split_brain(c);
+        return;
+    }
     if (!h->leader)
         check_leaderless(c);
     for (const struct health_member *m = h->members; m < h->members + h->count; m++)

@@ -322,6 +322,8 @@ static const struct metric metrics[] = {
       "Whether a command or a membership change is waiting for this member to probe the witness." },
     { "holdfast_witness_in_use", GAUGE, AT(witness_in_use),
       "Whether this member leads with the witness's vote, without the other site (1 or 0)." },
+    { "holdfast_split_brain", GAUGE, AT(split_brain),
+      "Whether this member has stopped because the witness elected two leaders (1 or 0)." },
     { "holdfast_witness_votes_total", COUNTER, AT(witness.votes),
       "Votes that this member has won from the witness." },
     { "holdfast_witness_refusals_total", COUNTER, AT(witness.refusals),

@@ -5,6 +5,7 @@
 #include "server/cluster/forming.h"
 #include "server/cluster/measure.h"
 #include "server/cluster/spare.h"
+#include "server/cluster/split_brain.h"
 #include "server/node/replica/read_pin.h"
 #include "server/node/replica/transition.h"
 #include "server/node/suspend.h"
@@ -79,6 +80,7 @@ static void read_witness(struct metrics_values *v, const struct node *node)
     v->witness_usable = status.is_usable;
     v->witness_probe_pending = status.is_probe_pending;
     v->witness_in_use = status.is_in_use;
+    v->split_brain = node_split_brain(node) != NULL;
     v->witness = status.counters;
 }
 

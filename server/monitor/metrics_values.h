@@ -85,6 +85,7 @@ struct metrics_values {
     uint64_t witness_usable;
     uint64_t witness_probe_pending;
     uint64_t witness_in_use;
+    uint64_t split_brain;
     struct node_witness_counters witness;
     uint64_t archive_base_age_us;
     uint64_t archive_verification_age_us;

@@ -31,6 +31,7 @@
 #include "backup/format/timelines.h"
 #include "base/log.h"
 #include "server/cluster/forming.h"
+#include "server/cluster/split_brain.h"
 #include "server/node/min_point.h"
 #include "state/members/epoch.h"
 
@@ -96,6 +97,8 @@ static bool may_be_demoted(const struct node *node)
     bool is_unrecorded = own->lineage.unrecorded > 0;
     bool is_deciding = own->fence.index != 0 ? own->fence.supersedes != 0
                                              : is_unrecorded && node_status(node).raft.leader != 0;
+    if (node_split_brain(node)) /* its upload would mix two logs in one timeline */
+        return false;
     return !own->is_restored && !(is_unrecorded && own->reason == EPOCH_RESTORE) && !is_deciding;
 }
 

@@ -9,6 +9,7 @@
 #include "base/older_format.h"
 #include "node_record.pb-c.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "storage/disk/whole_file.h"
 
 enum { AT_CHECKSUM = 0, AT_MAGIC = 8, AT_FORMAT = 16, AT_SIZE = 20, AT_PAYLOAD = 24 };
@@ -99,7 +100,7 @@ static bool is_in_bounds(const Holdfastpb__NodeRecord *pb)
            pb->n_dispute_members == pb->n_dispute_indexes;
 }
 
-static void record_of_pb(const Holdfastpb__NodeRecord *pb, struct node_record *r)
+static bool record_of_pb(const Holdfastpb__NodeRecord *pb, struct node_record *r)
 {
     *r = (struct node_record){
         .state = (enum node_state)pb->state,
@@ -142,6 +143,7 @@ static void record_of_pb(const Holdfastpb__NodeRecord *pb, struct node_record *r
         r->disputes.members[i] = pb->dispute_members[i];
         r->disputes.indexes[i] = pb->dispute_indexes[i];
     }
+    return witness_terms_decode(slice_of_pb(pb->split_brain), &r->split_brain);
 }
 
 /* If the checksum is valid, whatever is not understood comes from another version. */
@@ -160,9 +162,7 @@ static int copy_decode(struct slice in, struct node_record *ret_record)
     arena_init(&a, 4 * FILE_BYTES_MAX);
     const Holdfastpb__NodeRecord *pb = (const Holdfastpb__NodeRecord *)pb_arena_unpack(
         &a, &holdfastpb__node_record__descriptor, slice_of(in.data + AT_PAYLOAD, size));
-    bool is_valid = pb && is_in_bounds(pb);
-    if (is_valid)
-        record_of_pb(pb, ret_record);
+    bool is_valid = pb && is_in_bounds(pb) && record_of_pb(pb, ret_record);
     arena_done(&a);
     return is_valid ? 0 : -EPROTO;
 }
@@ -236,6 +236,7 @@ int record_save(struct io *io, int dir_fd, const struct node_record *record)
 {
     struct node_record *r = (struct node_record *)(uintptr_t)record; /* packing only reads it */
     uint8_t lineage[LINEAGE_BYTES];
+    uint8_t split_brain[WITNESS_TERMS_BYTES_MAX];
     char *urls[RAFT_MEMBERS_MAX];
     lineage_encode(&r->min_point.id, lineage);
     for (uint32_t i = 0; i < r->former.count; i++)
@@ -285,6 +286,7 @@ int record_save(struct io *io, int dir_fd, const struct node_record *record)
         .has_yielded = r->has_yielded,
         .is_archived = r->is_archived,
         .is_sole_copy = r->is_sole_copy,
+        .split_brain = pb_of_slice(witness_terms_encode(&r->split_brain, split_brain)),
     };
     return file_write(io, dir_fd, &pb);
 }

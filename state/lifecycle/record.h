@@ -15,6 +15,7 @@
 
 #include "proto/promotion_point.h"
 #include "state/machine/lineage.h"
+#include "state/machine/witness_terms.h"
 #include "state/members/bootstrap.h"
 #include "storage/disk/layout.h"
 
@@ -115,6 +116,8 @@ struct node_record {
     struct lineage_pos min_point; /* server/node/min_point.h */
     enum node_caught_up caught_up;
     struct disputes disputes;
+    /* The proof that has stopped this member (server/cluster/split_brain.h); empty: none. */
+    struct witness_terms split_brain;
     bool requires_signatures; /* of the sources that it follows */
     bool has_used_force;      /* --force-new-cluster is ignored until a start without it */
     bool has_seen_twin;       /* another installation owns the archive, so never restore it */

@@ -63,6 +63,9 @@ static bool holds(enum condition condition, const struct node_record *r,
 const struct transition *lifecycle_rule(const struct node_record *r, struct lifecycle_flags flags,
                                         const struct lifecycle_event *event)
 {
+    /* The directory may have the only copy of some writes, so only the operator decides. */
+    if (r->split_brain.count > 0 && event->kind != EVENT_FORCED)
+        return NULL;
     for (const struct row *row = rows; row < rows + sizeof rows / sizeof rows[0]; row++)
         if (row->event == event->kind && (row->states & 1u << r->state) &&
             holds(row->condition, r, flags, event))
@@ -115,6 +118,7 @@ void lifecycle_apply(const struct transition *t, const struct lifecycle_event *e
         break;
     case EVENT_FORCED:
         next->promotion = (struct promotion_plan){ .first_term = 0 };
+        next->split_brain.count = 0;
         if (next->origin == ORIGIN_LATE_STANDBY)
             next->origin = ORIGIN_STANDBY;
         break;

@@ -29,6 +29,9 @@ const char *node_config_url(const struct node *node, uint64_t id);
 bool node_config_is_linked(const struct node *node, uint64_t id);
 /* Sends the bootstrap record to all linked peers. */
 void node_config_announce(struct node *node, struct slice bootstrap);
+/* Closes the connections of all linked peers but `kept`, so that they repeat the handshake. `why`
+ * is copied. May step Raft. */
+void node_config_disconnect(struct node *node, struct raft_half kept, const char *why);
 /* Whether to log a member's rejection, which it repeats each time we reconnect. */
 bool node_config_should_log_refusal(struct node *node, uint64_t id, struct slice text);
 bool node_config_admit_unknown_peer(struct node *node, const struct peer_hello *hello);

@@ -105,6 +105,19 @@ tests:
               summary: the cluster is running on one site, which alone has the latest writes
               runbook: docs/runbook.md#holdfastonesite
 
+  - name: the witness has elected two leaders
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_split_brain{job="kv",instance="n1"}', values: '0 1'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: HoldfastSplitBrain
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv, instance: n1}
+            exp_annotations:
+              summary: "n1 has stopped writes: the witness elected two leaders"
+              runbook: docs/runbook.md#holdfastsplitbrain
+
   - name: one of two standbys keeps lagging
     interval: 1m
     input_series:

@@ -37,6 +37,8 @@ static enum ctl_exit record_print(const struct ctl *ctl, const struct node_recor
                "It ignores --force-new-cluster until it has started without that flag.");
     note_print(&o, "seen_other_installation", r->has_seen_twin,
                "Another installation uses its archive, so it never restores automatically.");
+    note_print(&o, "split_brain", r->split_brain.count > 0,
+               "It has stopped after a split brain, and may have the only copy of some writes.");
     note_print(&o, "yielded", r->has_yielded,
                "It has yielded to another cluster or copy, and cannot be started.");
     note_print(

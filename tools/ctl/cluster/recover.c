@@ -242,6 +242,11 @@ static bool plan_choose(struct output *o, const struct data_dir_info *all, size_
     const struct ctl *ctl = o->ctl;
     struct error error;
     for (size_t i = 0; i < count; i++) {
+        if (all[i].has_split_brain)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "%s has stopped after a split brain, so no log has all writes; choose "
+                            "a site yourself (runbook: HoldfastSplitBrain)",
+                            all[i].dir);
         if (all[i].is_inaccessible)
             return ctl_fail(
                 ret_error, CTL_EXIT_ERROR,

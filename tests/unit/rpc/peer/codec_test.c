@@ -406,12 +406,14 @@ Test(peer_codec, hello_carries_the_history)
     hello.began_ms = 1000;
     hello.has_leader = true;
     hello.to_incarnation = slice_of(hello.run_id, PEER_INCARNATION_BYTES);
+    hello.witness_terms = slice_of_text("terms");
     struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY);
     struct received r = receive(out);
     cr_assert(peer_decode_hello(r.message->hello, &back));
     cr_assert(back.history.id == 9 && back.history.timeline == 2);
     cr_assert(back.began_ms == 1000 && back.has_leader);
     cr_assert(slice_equal(back.to_incarnation, hello.to_incarnation));
+    cr_assert(slice_equal(back.witness_terms, hello.witness_terms));
     r.message->hello->to_incarnation.len--;
     cr_assert_not(peer_decode_hello(r.message->hello, &back), "a short incarnation");
     received_done(&r);

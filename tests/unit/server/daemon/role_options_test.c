@@ -50,6 +50,19 @@ Test(role_options, a_standby_with_backup_keys_requires_authentication)
     cr_assert_not(role_options_start_mode(&record, &flags, &group).read_only.requires_auth);
 }
 
+Test(role_options, a_forced_member_does_not_replay_the_archive_after_a_split_brain)
+{
+    struct node_record record = { .state = STATE_MEMBER };
+    const struct options flags = { .standby_of = "",
+                                   .fork_of = "",
+                                   .backup_keys = "",
+                                   .force_new_cluster = true,
+                                   .backup_repositories.count = 1 };
+    cr_assert(role_options_start_mode(&record, &flags, &group).rolls_forward);
+    record.split_brain.count = 2;
+    cr_assert_not(role_options_start_mode(&record, &flags, &group).rolls_forward);
+}
+
 Test(role_options, a_standby_honours_require_auth)
 {
     const struct node_record record = { .state = STATE_STANDBY };

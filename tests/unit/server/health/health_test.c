@@ -268,6 +268,18 @@ Test(health, fault_tolerance)
     expect("quorum", HEALTH_FAILED, "only the site of n1");
 }
 
+Test(health, split_brain)
+{
+    add_witness();
+    set(1, "holdfast_split_brain", 1);
+    expect("quorum", HEALTH_FAILED, "n2 has stopped after a split brain");
+    set(0, "holdfast_split_brain", 1);
+    cut(0);
+    cut(1);
+    expect("quorum", HEALTH_FAILED, "two leaders in one term, and writes have stopped at n1, n2");
+    cr_assert_str_eq(report.headline, "Unavailable: split brain");
+}
+
 Test(health, failure_domains)
 {
     responses[1].listed.zone[1] = '1';

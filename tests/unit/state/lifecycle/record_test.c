@@ -32,6 +32,7 @@ static const struct node_record full = {
     .min_point = { { 15, 16, 17, 18 }, { 19, 20 } },
     .caught_up = CAUGHT_UP_AS_STANDBY,
     .disputes = { 1, { 21 }, { 22 } },
+    .split_brain = { 2, { { 24, 25, 26 }, { 24, 25, 27 } } },
     .requires_signatures = true,
     .has_used_force = true,
     .has_seen_twin = true,
@@ -84,7 +85,7 @@ Test(node_record, golden_checksum_and_round_trip)
     cr_assert_eq(load(), -ENOENT);
     cr_assert_eq(save(&full), 0);
     first_copy(bytes);
-    cr_assert_eq(get_le64(bytes), 0x1b6531076ebad589, "the format has changed: %lx",
+    cr_assert_eq(get_le64(bytes), 0x50a3b49fc632cb25, "the format has changed: %lx",
                  get_le64(bytes));
     cr_assert_eq(load(), 0);
     cr_assert_arr_eq(&got, &full, sizeof full);

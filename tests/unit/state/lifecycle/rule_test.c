@@ -73,6 +73,17 @@ Test(lifecycle_rule, a_removed_member_returns_as_a_spare_or_to_finish_its_join)
     cr_assert_null(lifecycle_rule(&record, (struct lifecycle_flags){ 0 }, &unfinished));
 }
 
+Test(lifecycle_rule, only_a_forced_restart_follows_a_split_brain)
+{
+    const struct lifecycle_flags flags = { .if_empty = IF_EMPTY_RESTORE, .has_spare = true };
+    const struct lifecycle_event forced = { .kind = EVENT_FORCED };
+    record.split_brain.count = 2;
+    for (enum lifecycle_event_kind kind = 0; kind < EVENT_COUNT; kind++)
+        cr_assert_str_eq(rule(STATE_MEMBER, flags, kind), kind == EVENT_FORCED ? "Mc" : "--");
+    lifecycle_apply(lifecycle_rule(&record, flags, &forced), &forced, &record, &record);
+    cr_assert_eq(record.split_brain.count, 0);
+}
+
 Test(lifecycle_rule, a_restore_to_a_chosen_point_is_not_given_up)
 {
     const struct lifecycle_flags flags = { .if_empty = IF_EMPTY_RESTORE };
