@@ -15,7 +15,8 @@
  * - Elections and commits have a quorum (check_quorum.c).
  * - A voter that was removed does not add itself again (check_removals.c).
  * - No member authorises requests with stale users after a restart (check_auth.c).
- * - A fenced cluster confirms no read or renewal, and consumes no revision (check_fence.c). */
+ * - A fenced cluster confirms no read or renewal, and consumes no revision (check_fence.c).
+ * - No member reports a split brain that has not happened (check_split_brain.c). */
 #ifndef TESTS_SIM_CHECK_H
 #define TESTS_SIM_CHECK_H
 
@@ -34,6 +35,9 @@ bool sim_check_was_removed(const struct sim *sim, uint64_t id);
 void sim_check_on_start(struct sim_host *h);
 void sim_check_turn(struct sim_host *h);
 void sim_check_on_end(struct sim_host *h);
+
+/* Unlike sim_check_turn, it also applies under the operator, and to members of other histories. */
+void sim_check_split_brain(struct sim_host *h);
 
 /* Reports a linearizable read or a renewal that began at `began_us` and has just succeeded, with
  * the term in its response. */

@@ -26,6 +26,7 @@ struct object {
     size_t size;
     uint64_t stored_us;
     uint64_t known_to; /* one bit per host */
+    bool is_racing;    /* only those hosts see it */
 };
 
 struct late_put {
@@ -40,6 +41,8 @@ struct fake_witness {
     bool has_faults;
     uint64_t delay_us;     /* of the running job */
     uint64_t next_late_us; /* fake_witness_delay_next_put; 0: none */
+    bool is_race_due;
+    bool has_voted_twice;
     uint64_t requests;
     struct object objects[OBJECTS_MAX]; /* sorted by name */
     size_t object_count;
@@ -152,6 +155,32 @@ static bool object_store(struct fake_witness *w, const struct object *object)
     return true;
 }
 
+static bool is_hidden(const struct object *object, const struct sim_host *host)
+{
+    return object->is_racing && !(object->known_to >> host->index & 1);
+}
+
+/* Returns true if the put has overwritten its rival, as in a store that tests the condition first.
+ */
+static bool race_run(const struct handle *h, struct object *object)
+{
+    struct fake_witness *w = h->witness;
+    struct object *rival = object_find(w, object->name);
+    struct error error;
+    if (w->is_race_due && is_record(object) && !rival) {
+        w->is_race_due = false;
+        object->is_racing = true;
+    }
+    if (!rival || !is_hidden(rival, h->host))
+        return false;
+    *rival = *object;
+    ASSERT(w->record_count < OBJECTS_MAX);
+    struct witness_record *second = &w->records[w->record_count++];
+    ASSERT(witness_record_unpack(NULL, slice_of(object->bytes, object->size), second, &error));
+    w->has_voted_twice = second->vote.term == second[-1].vote.term;
+    return true;
+}
+
 static void on_late_put(void *owner)
 {
     struct late_put *late = owner;
@@ -202,9 +231,11 @@ static enum repository_err kind_put_commit(struct repository_put *put)
 {
     const struct handle *h = (struct handle *)put->repository;
     struct fake_witness *w = h->witness;
-    const struct object *object = &((struct handle_put *)put)->object;
+    struct object *object = &((struct handle_put *)put)->object;
     if (!arrives(h))
         return unavailable(put->repository);
+    if (race_run(h, object))
+        return REPOSITORY_OK;
     if (is_record(object) && (w->next_late_us > 0 || happens(w))) {
         put_later(w, object, w->next_late_us > 0 ? w->next_late_us : prng_below(&w->rng, LATE_US));
         w->next_late_us = 0;
@@ -234,7 +265,7 @@ static enum repository_err kind_get(struct repository *r, const char *name, uint
     struct object *object = object_find(h->witness, name);
     if (!arrives(h))
         return unavailable(r);
-    if (!object)
+    if (!object || is_hidden(object, h->host))
         return repository_fail(r, REPOSITORY_E_ABSENT, "%s is not there", name);
     size_t left = offset < object->size ? object->size - (size_t)offset : 0;
     *ret_got = (struct repository_got){ size < left ? size : left, object->size };
@@ -257,7 +288,7 @@ static enum repository_err kind_list(struct repository *r, const char *prefix, c
     for (const struct object *o = w->objects; o < w->objects + w->object_count; o++) {
         bool is_missed =
             !(o->known_to >> h->host->index & 1) && w->sim->now_us - o->stored_us < age_min_us;
-        if (is_missed || strncmp(o->name, prefix, strlen(prefix)) != 0 ||
+        if (is_missed || is_hidden(o, h->host) || strncmp(o->name, prefix, strlen(prefix)) != 0 ||
             strcmp(o->name, after) <= 0)
             continue;
         if (!visit(owner, &(struct repository_entry){ o->name, o->size }))
@@ -332,6 +363,16 @@ void fake_witness_set_faults(struct fake_witness *w, bool are_enabled)
 void fake_witness_delay_next_put(struct fake_witness *w, uint64_t by_ms)
 {
     w->next_late_us = 1000 * by_ms;
+}
+
+void fake_witness_race(struct fake_witness *w)
+{
+    w->is_race_due = true;
+}
+
+bool fake_witness_has_voted_twice(const struct fake_witness *w)
+{
+    return w && w->has_voted_twice;
 }
 
 void fake_witness_wipe(struct fake_witness *w, const char *prefix)

@@ -29,6 +29,11 @@ void fake_witness_set_faults(struct fake_witness *w, bool are_enabled);
 /* Makes the next put of a record fail, and take effect after this long. */
 void fake_witness_delay_next_put(struct fake_witness *w, uint64_t by_ms);
 
+/* Breaks W1, once: the next record stays invisible to the other hosts until one of them has stored
+ * its own under the same name. Both puts succeed, and the second remains. */
+void fake_witness_race(struct fake_witness *w);
+bool fake_witness_has_voted_twice(const struct fake_witness *w);
+
 /* Loses the objects whose names begin with the prefix. */
 void fake_witness_wipe(struct fake_witness *w, const char *prefix);
 

@@ -472,6 +472,7 @@ static void on_wake(void *owner)
         return;
     }
     sim_trace(p->sim, TRACE_TURN, p->host->index, p->cost_us, p->ops_live);
+    sim_check_split_brain(p->host);
     if (!p->sim->has_operator)
         sim_check_turn(p->host);
     if (has_work(p))

@@ -594,6 +594,178 @@ static void test_slow_witness(struct scenario_run *s)
     wait_tolerant(s);
 }
 
+/* ---- a witness that votes twice (server/cluster/split_brain.h) ---- */
+
+/* The first leader's vote is overwritten, so only the second can win later terms. */
+struct split {
+    uint32_t first, second;
+    uint64_t term;
+};
+
+static uint32_t await_leader(struct scenario_run *s, uint32_t site, uint64_t after_term)
+{
+    for (uint32_t ms = 0; !scenario_has_failed(s); ms++) {
+        if (serving_leader(s, site, after_term) != SCENARIO_NO_NODE)
+            return serving_leader(s, site, after_term);
+        scenario_expect(s, ms < TIMEOUT_MS, "the site has elected no leader");
+        scenario_advance(s, 1);
+    }
+    return 0;
+}
+
+/* Returns once the first site leads. It breaks W1 by design, so the checkers follow the second. */
+static struct split split_begin(struct scenario_run *s)
+{
+    struct split split = { .first = begin(s) };
+    scenario_advance(s, 5000); /* for the leader's record of this term */
+    for (uint32_t i = split.first % 2; i < node_count(s); i += 2)
+        scenario_host(s, i)->has_other_history = true;
+    split.term = scenario_term(s) + 1;
+    fake_witness_race(s->sim->fake_witness);
+    sites_cut(s);
+    split.first = await_leader(s, split.first, split.term - 1);
+    return split;
+}
+
+static void split_complete(struct scenario_run *s, struct split *split)
+{
+    split->second = await_leader(s, split->first + 1, split->term - 1);
+    scenario_expect(s, fake_witness_has_voted_twice(s->sim->fake_witness), "the terms differ");
+}
+
+static struct split split_with_writes(struct scenario_run *s)
+{
+    struct split split = split_begin(s);
+    split_complete(s, &split);
+    scenario_put(s, split.first, "key", "first");
+    scenario_put(s, split.second, "key", "second");
+    return split;
+}
+
+/* Heals the link. The `count` members that are running must stop, and keep their logs. */
+static void expect_split_brain(struct scenario_run *s, uint32_t count)
+{
+    struct raft_pos ends[SIM_DAEMONS_MAX] = { 0 };
+    for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++)
+        if (sim_host_is_up(scenario_host(s, i)))
+            ends[i] = raft_last_pos(sim_host_inspect(scenario_host(s, i))->raft);
+    scenario_unblock_all(s);
+    scenario_advance(s, LONG_MS);
+    for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++) {
+        const struct sim_host *h = scenario_host(s, i);
+        if (!sim_host_is_up(h) || !strstr(sim_host_waits_for(h), "split brain"))
+            continue;
+        count--;
+        struct raft_pos end = raft_last_pos(sim_host_inspect(h)->raft);
+        scenario_expect(s, end.term == ends[i].term && end.index >= ends[i].index,
+                        "the log of %s was replaced", h->name);
+    }
+    scenario_expect(s, count == 0, "%" PRIu32 " members have not stopped", count);
+}
+
+static void expect_local_value(struct scenario_run *s, uint32_t node, const char *value)
+{
+    scenario_reconnect(s);
+    scenario_expect(s, strcmp(scenario_get_serializable(s, node, "key").value, value) == 0,
+                    "a site has lost its write");
+}
+
+static void leaders_power_off(struct scenario_run *s, struct split split)
+{
+    if (scenario_has_failed(s))
+        return;
+    sim_host_cut_power(scenario_host(s, split.first));
+    sim_host_cut_power(scenario_host(s, split.second));
+}
+
+static void site_restart(struct scenario_run *s, uint32_t node)
+{
+    site_power_off(s, node);
+    scenario_advance(s, 100);
+    site_start(s, node);
+    scenario_advance(s, 100);
+}
+
+/* The second site could win the witness again after its restart, and meets nobody. In the end, the
+ * other site's members must not stop the forced one, and keep their directories. */
+static void test_split_brain(struct scenario_run *s)
+{
+    const struct split split = split_with_writes(s);
+    scenario_advance(s, LONG_MS);
+    expect_split_brain(s, node_count(s));
+    expect_local_value(s, split.first, "first");
+    expect_local_value(s, split.second, "second");
+    site_power_off(s, split.first);
+    site_restart(s, split.second);
+    expect_split_brain(s, node_count(s) / 2);
+    site_power_off(s, split.second);
+    scenario_advance(s, 100);
+    if (scenario_has_failed(s))
+        return;
+    struct sim_host *chosen = scenario_host(s, split.second);
+    for (int is_forced = 1; is_forced >= 0 && !scenario_has_failed(s); is_forced--) {
+        sim_host_kill(chosen);
+        scenario_advance(s, 100);
+        chosen->flags.force_new_cluster = is_forced;
+        scenario_start_node(s, split.second);
+        scenario_advance(s, LONG_MS);
+    }
+    scenario_host(s, split.first)->flags.if_empty = IF_EMPTY_RESTORE;
+    scenario_start_node(s, split.first);
+    scenario_wait_exit(s, split.first, EXIT_CODE_REMOVED);
+    scenario_expect(s, serving_leader(s, split.second, 0) == split.second, "it does not lead");
+}
+
+/* The followers' connections outlive the partition, and together they could win the witness. */
+static void test_split_brief(struct scenario_run *s)
+{
+    struct split split = split_begin(s);
+    split_complete(s, &split);
+    leaders_power_off(s, split);
+    expect_split_brain(s, 2);
+}
+
+/* The first leader restarts without knowing that its first entry is committed. */
+static void test_split_crashed(struct scenario_run *s)
+{
+    struct split split = split_begin(s);
+    site_power_off(s, split.first);
+    split_complete(s, &split);
+    scenario_put(s, split.second, "key", "second");
+    site_start(s, split.first);
+    scenario_advance(s, LONG_MS);
+    expect_split_brain(s, node_count(s));
+}
+
+/* The second site wins more terms than a Hello lists, and trims its log. */
+static void test_split_later(struct scenario_run *s)
+{
+    struct split split = split_with_writes(s);
+    scenario_write_bulk(s, split.second);
+    scenario_advance(s, LONG_MS);
+    site_restart(s, split.first);
+    for (uint32_t i = 0; i <= WITNESS_TERMS_MAX; i++) {
+        uint64_t term = scenario_term(s);
+        site_restart(s, split.second);
+        split.second = await_leader(s, split.second, term);
+    }
+    scenario_advance(s, LONG_MS);
+    expect_split_brain(s, node_count(s));
+}
+
+/* Only the followers meet. A leader later learns of it from its own follower. */
+static void test_split_followers(struct scenario_run *s)
+{
+    const struct split split = split_with_writes(s);
+    scenario_advance(s, LONG_MS);
+    leaders_power_off(s, split);
+    expect_split_brain(s, 2);
+    site_power_off(s, split.first);
+    scenario_start_node(s, split.second);
+    scenario_advance(s, 100);
+    expect_split_brain(s, 2);
+}
+
 const struct scenario scenarios_of_sites[] = {
     { "site-lost", "either of two members continues without the other", test_site_lost, .nodes = 2,
       .has_witness = true },
@@ -655,5 +827,19 @@ const struct scenario scenarios_of_sites[] = {
       test_vote_taken, .nodes = 2, .has_witness = true },
     { "witness-taken-4", "the same with two members per site", test_vote_taken, .nodes = 4,
       .has_witness = true },
+    { "split-brain", "two leaders of one term stop, until one of them is forced", test_split_brain,
+      .nodes = 2, .has_witness = true },
+    { "split-brain-4", "the same with two members per site", test_split_brain, .nodes = 4,
+      .has_witness = true },
+    { "split-brain-brief", "they also stop if their connections have survived", test_split_brief,
+      .nodes = 4, .has_witness = true },
+    { "split-brain-crashed", "an entry that is not applied is evidence too", test_split_crashed,
+      .nodes = 2, .has_witness = true },
+    { "split-brain-later", "the evidence outlasts restarts, later terms and the log",
+      test_split_later, .nodes = 2, .has_witness = true },
+    { "split-brain-later-4", "the same with two members per site", test_split_later, .nodes = 4,
+      .has_witness = true },
+    { "split-brain-followers", "the followers have the evidence, and pass on the proof",
+      test_split_followers, .nodes = 4, .has_witness = true },
     { 0 },
 };
