@@ -119,7 +119,8 @@ def test_an_older_archive_is_refused_and_left_alone(old):
     root = f"{old.directory}/repository"
     before = files_in(root)
     shutil.rmtree(old.data_dir)
-    for command in ["backup", "status"], ["backup", "verify"], ["backup", "prune"], ["restore", "--data-dir", old.data_dir]:
+    restore = ["restore", "--data-dir", f"{old.directory}/restored"]  # a failed one keeps its member from starting
+    for command in ["backup", "status"], ["backup", "verify"], ["backup", "prune"], restore:
         done = run([HOLDFASTCTL, *command, "--repository", f"file://{root}"], check=False)
         output = (done.stdout + done.stderr).decode()
         assert done.returncode != 0 and OLDER in output and "damaged" not in output and "repair" not in output
