@@ -146,6 +146,7 @@ static bool redundant_partition(struct catalog *c)
 struct listing {
     struct catalog *catalog;
     size_t margin;         /* files still to take from before the window */
+    bool covers_window;    /* one of those has been taken */
     uint64_t floor_index;  /* files that end before this entry may not have been listed */
     uint64_t covered_from; /* the first entry of the oldest trusted bundle so far */
     size_t bundle_count;
@@ -166,10 +167,18 @@ static bool is_trusted(const struct catalog *c, struct path_log bundle)
 /* Call for each file, with the entry down to which the listing is then complete. */
 static bool listing_continues(struct listing *l, uint64_t index)
 {
+    l->covers_window |= index <= l->catalog->window.from_index;
     if (index > l->catalog->window.from_index || --l->margin > 0)
         return true;
     l->floor_index = index;
     return false;
+}
+
+/* A view of an earlier time also lists the files that had been bundled or pruned, and there may be
+ * nothing else from here on. They count toward the margin, but only after a file that exists. */
+static bool on_removed_name(struct listing *l, uint64_t index)
+{
+    return !l->covers_window || listing_continues(l, index);
 }
 
 static bool on_bundle_name(void *owner, const struct repository_entry *entry)
@@ -178,6 +187,8 @@ static bool on_bundle_name(void *owner, const struct repository_entry *entry)
     struct path_log file;
     if (!path_parse_bundle(entry->name, &file) || file.first_index > l->ceiling)
         return true;
+    if (entry->hidden_ms > 0)
+        return on_removed_name(l, file.last_index);
     if (file.first_index < l->covered_from) {
         if (!segment_add(l->catalog, file, entry->bytes))
             return false;
@@ -210,8 +221,10 @@ static bool on_segment_name(void *owner, const struct repository_entry *entry)
     uint64_t index;
     if (!path_parse_segment(entry->name, &index))
         return true;
-    if (!bundles_skip(l, &index) &&
-        !segment_add(l->catalog, (struct path_log){ index, 0 }, entry->bytes))
+    bool is_bundled = bundles_skip(l, &index);
+    if (!is_bundled && entry->hidden_ms > 0)
+        return on_removed_name(l, index);
+    if (!is_bundled && !segment_add(l->catalog, (struct path_log){ index, 0 }, entry->bytes))
         return false;
     l->ceiling = index - 1;
     return index > 0 && listing_continues(l, index);
@@ -238,13 +251,14 @@ static bool files_list(struct catalog *c, size_t margin, uint64_t *ret_floor_ind
         .catalog = c, .margin = margin, .covered_from = UINT64_MAX, .ceiling = until
     };
     c->segment_count = c->redundant_count = 0;
-    if (series_list(c->repository, bundles.text, &bundle_ceiling, on_bundle_name, &b) !=
-        REPOSITORY_OK)
+    if (series_list_with_removed(c->repository, bundles.text, &bundle_ceiling, on_bundle_name,
+                                 &b) != REPOSITORY_OK)
         return repository_failed(c);
     struct listing s = {
         .catalog = c, .margin = margin, .bundle_count = c->segment_count, .ceiling = until
     };
-    if (series_list(c->repository, dir.text, &s.ceiling, on_segment_name, &s) != REPOSITORY_OK)
+    if (series_list_with_removed(c->repository, dir.text, &s.ceiling, on_segment_name, &s) !=
+        REPOSITORY_OK)
         return repository_failed(c);
     if (c->has_too_many_files)
         return error_set(c->error,

@@ -60,6 +60,7 @@ static struct key_range range_ending_at(uint64_t number)
 struct walk {
     size_t dir_bytes;
     const uint64_t *ceiling;
+    bool with_removed;
     repository_visit_fn *visit;
     void *owner;
     struct key_range range; /* being listed */
@@ -74,23 +75,24 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     if (!series_key_parse(entry->name + w->dir_bytes, &number))
         return true;
     w->skipped = number > *w->ceiling ? w->skipped + 1 : 0;
-    if (w->skipped == 0 && !w->visit(w->owner, entry))
+    if (w->skipped == 0 && (entry->hidden_ms == 0 || w->with_removed) && !w->visit(w->owner, entry))
         w->state = WALK_STOPPED;
     else if (w->skipped > PAGE_NAMES && w->range.size != PAGE_NAMES)
         w->state = WALK_SEEKING;
     return w->state == WALK_LISTING;
 }
 
-enum repository_err series_list(struct repository *r, const char *dir, const uint64_t *ceiling,
-                                repository_visit_fn *visit, void *owner)
+static enum repository_err walk_run(struct repository *r, const char *dir, const uint64_t *ceiling,
+                                    bool with_removed, repository_visit_fn *visit, void *owner)
 {
     static const uint64_t unlimited = UINT64_MAX;
-    struct walk w = { strlen(dir), ceiling != NULL ? ceiling : &unlimited, visit, .owner = owner };
+    struct walk w = { strlen(dir), ceiling != NULL ? ceiling : &unlimited, with_removed, visit,
+                      .owner = owner };
     for (;;) {
         char prefix[REPOSITORY_NAME_BYTES_MAX];
         snprintf(prefix, sizeof prefix, "%s%.*s", dir, (int)w.range.prefix_bytes,
                  series_key(w.range.first).text);
-        enum repository_err err = repository_list(r, prefix, "", on_name, &w);
+        enum repository_err err = repository_list_with_removed(r, prefix, "", on_name, &w);
         if (err != REPOSITORY_OK || w.state == WALK_STOPPED ||
             (w.state == WALK_LISTING && w.range.first == 0))
             return err;
@@ -99,4 +101,17 @@ enum repository_err series_list(struct repository *r, const char *dir, const uin
         w.state = WALK_LISTING;
         w.skipped = 0;
     }
+}
+
+enum repository_err series_list(struct repository *r, const char *dir, const uint64_t *ceiling,
+                                repository_visit_fn *visit, void *owner)
+{
+    return walk_run(r, dir, ceiling, false, visit, owner);
+}
+
+enum repository_err series_list_with_removed(struct repository *r, const char *dir,
+                                             const uint64_t *ceiling, repository_visit_fn *visit,
+                                             void *owner)
+{
+    return walk_run(r, dir, ceiling, true, visit, owner);
 }

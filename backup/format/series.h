@@ -33,4 +33,9 @@ bool series_key_parse(const char *text, uint64_t *ret_number);
 enum repository_err series_list(struct repository *r, const char *dir, const uint64_t *ceiling,
                                 repository_visit_fn *visit, void *owner) MUST_USE;
 
+/* Likewise, with repository_list_with_removed. */
+enum repository_err series_list_with_removed(struct repository *r, const char *dir,
+                                             const uint64_t *ceiling, repository_visit_fn *visit,
+                                             void *owner) MUST_USE;
+
 #endif

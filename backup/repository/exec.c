@@ -234,7 +234,7 @@ static bool line_visit(struct listing *l)
     l->has_entry |= is_entry;
     l->has_other |= !is_entry;
     if (is_entry && !l->is_too_long) {
-        l->is_stopped = !l->visit(l->owner, &(struct repository_entry){ name, bytes });
+        l->is_stopped = !l->visit(l->owner, &(struct repository_entry){ name, .bytes = bytes });
         l->skipped_bytes -= l->text.size + 1;
     }
     buffer_truncate(&l->text, 0);

@@ -24,6 +24,7 @@ struct repository {
     bool has_refused_removal;
     bool was_cold;
     bool was_refused;
+    uint64_t rewound_ms;         /* the time of a view; 0: this is none */
     const atomic_bool *may_send; /* NULL: always; a kind reads it before it repeats a put */
 };
 
@@ -66,6 +67,10 @@ struct repository_kind {
     /* NULL: the store has no clock. */
     enum repository_err (*stored_ms)(struct repository *repository, const char *name,
                                      uint64_t *ret_wall_ms);
+    /* Both NULL: the store keeps no old versions. A view is the same struct under another kind. */
+    enum repository_err (*list_versions)(struct repository *repository, const char *prefix,
+                                         bool lists_dirs, repository_visit_fn *visit, void *owner);
+    const struct repository_kind *view;
 };
 
 extern const struct repository_kind repository_file_kind;

@@ -379,6 +379,7 @@ enum repository_err repository_create(struct repository *repository, const char 
 struct checked_list {
     const char *prefix;
     const char *after;
+    bool with_removed;
     repository_visit_fn *visit;
     void *owner;
     char last[REPOSITORY_NAME_BYTES_MAX];      /* the name that was visited last */
@@ -394,7 +395,7 @@ static bool on_unchecked_entry(void *owner, const struct repository_entry *entry
     if (++list->count > REPOSITORY_LIST_OBJECTS_MAX)
         return false;
     if (strncmp(name, list->prefix, strlen(list->prefix)) != 0 || strcmp(name, list->after) <= 0 ||
-        !repository_name_is_valid(name))
+        !repository_name_is_valid(name) || (entry->hidden_ms > 0 && !list->with_removed))
         return true;
     if (strcmp(name, list->last) <= 0) {
         memcpy(list->misplaced, name, strlen(name) + 1);
@@ -404,8 +405,9 @@ static bool on_unchecked_entry(void *owner, const struct repository_entry *entry
     return list->visit(list->owner, entry);
 }
 
-enum repository_err repository_list(struct repository *repository, const char *prefix,
-                                    const char *after, repository_visit_fn *visit, void *owner)
+static enum repository_err list_checked(struct repository *repository, const char *prefix,
+                                        const char *after, bool with_removed,
+                                        repository_visit_fn *visit, void *owner)
 {
     enum repository_err err = check(repository, "x");
     if (err != REPOSITORY_OK)
@@ -414,7 +416,7 @@ enum repository_err repository_list(struct repository *repository, const char *p
         return repository_fail(repository, REPOSITORY_E_NAME,
                                "invalid object name prefix \"%.200s\"",
                                is_prefix(prefix) ? after : prefix);
-    struct checked_list list = { .prefix = prefix, .after = after, .visit = visit, .owner = owner };
+    struct checked_list list = { prefix, after, with_removed, visit, .owner = owner };
     err = repository->kind->list(repository, prefix, after, on_unchecked_entry, &list);
     if (list.count > REPOSITORY_LIST_OBJECTS_MAX)
         return repository_fail_long_list(repository, prefix);
@@ -424,6 +426,12 @@ enum repository_err repository_list(struct repository *repository, const char *p
                                "it lists %.200s after %.200s",
                                list.misplaced, list.last);
     return err;
+}
+
+enum repository_err repository_list(struct repository *repository, const char *prefix,
+                                    const char *after, repository_visit_fn *visit, void *owner)
+{
+    return list_checked(repository, prefix, after, false, visit, owner);
 }
 
 /* Derives directories from the names of their objects. */
@@ -502,4 +510,44 @@ enum repository_err repository_lock_days(struct repository *repository, uint32_t
     return err == REPOSITORY_OK && repository->kind->lock_days != NULL
                ? repository->kind->lock_days(repository, ret_days)
                : err;
+}
+
+/* ---- old versions ---- */
+
+enum repository_err repository_rewind(struct repository *repository, uint64_t wall_ms)
+{
+    ASSERT(wall_ms > 0);
+    if (repository->kind->view == NULL)
+        return repository_fail(
+            repository, REPOSITORY_E_UNSUPPORTED,
+            "only a versioned S3 bucket can be read as it was at an earlier time");
+    repository->kind = repository->kind->view;
+    repository->rewound_ms = wall_ms;
+    return REPOSITORY_OK;
+}
+
+bool repository_is_rewound(const struct repository *repository)
+{
+    return repository->rewound_ms > 0;
+}
+
+enum repository_err repository_list_with_removed(struct repository *repository, const char *prefix,
+                                                 const char *after, repository_visit_fn *visit,
+                                                 void *owner)
+{
+    return list_checked(repository, prefix, after, true, visit, owner);
+}
+
+enum repository_err repository_list_versions(struct repository *repository, const char *prefix,
+                                             bool lists_dirs, repository_visit_fn *visit,
+                                             void *owner)
+{
+    enum repository_err err = check(repository, "x");
+    ASSERT(is_prefix(prefix));
+    if (err != REPOSITORY_OK)
+        return err;
+    return repository->kind->list_versions != NULL
+               ? repository->kind->list_versions(repository, prefix, lists_dirs, visit, owner)
+               : repository_fail(repository, REPOSITORY_E_UNSUPPORTED,
+                                 "the repository keeps no old versions");
 }

@@ -167,6 +167,7 @@ enum repository_err repository_stored_ms(struct repository *repository, const ch
 struct repository_entry {
     const char *name; /* valid during the call */
     uint64_t bytes;
+    uint64_t hidden_ms; /* when it was removed or overwritten; see "old versions" below */
 };
 
 /* Returns false to stop the listing. It may use other handles of the repository, but not this
@@ -200,5 +201,31 @@ bool repository_may_remove(const struct repository *repository);
 /* Gets the number of days for which object lock protects each new object; 0: none. */
 enum repository_err repository_lock_days(struct repository *repository, uint32_t *ret_days)
     MUST_USE;
+
+/* ---- old versions ----
+ *
+ * A versioned S3 bucket keeps the objects that were removed or overwritten. These are *hidden*.
+ * Times are Unix times by the store's own clock. */
+
+/* Makes the handle a read-only view of the repository as it was at that time, inclusive. Sends no
+ * request. A view lacks all later timeline records, so it must never decide a fence, a promotion or
+ * a vote. That is why no URL can name one. */
+enum repository_err repository_rewind(struct repository *repository, uint64_t wall_ms) MUST_USE;
+bool repository_is_rewound(const struct repository *repository);
+
+/* Like repository_list, but a view also visits the names that had been removed by its time. It has
+ * to page through those, so a reader should stop once they show that it has gone far enough (A1).
+ */
+enum repository_err repository_list_with_removed(struct repository *repository, const char *prefix,
+                                                 const char *after, repository_visit_fn *visit,
+                                                 void *owner) MUST_USE;
+
+/* Visits every version of the objects whose names start with `prefix`, by name and then newest
+ * first. With `lists_dirs`, it visits the directories directly below the prefix instead, including
+ * those whose objects are all hidden. The visitor must validate the names. Returns
+ * REPOSITORY_E_UNSUPPORTED if the store has no versions, or refuses to list them. */
+enum repository_err repository_list_versions(struct repository *repository, const char *prefix,
+                                             bool lists_dirs, repository_visit_fn *visit,
+                                             void *owner) MUST_USE;
 
 #endif

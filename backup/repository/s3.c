@@ -182,5 +182,7 @@ const struct repository_kind repository_s3_kind = {
     .open = s3_open,
     .remove = s3_remove,
     .lock_days = s3_lock_days,
+    .list_versions = s3_list_versions,
+    .view = &s3_view_kind,
     BUCKET_OPERATIONS,
 };

@@ -5,12 +5,22 @@
 #include "backup/repository/bucket.h"
 #include "backup/repository/s3_credentials.h"
 
+enum { S3_VERSION_ID_BYTES = 1025 }; /* with the NUL */
+
+/* The version of an object that a view reads. */
+struct s3_version {
+    char name[REPOSITORY_NAME_BYTES_MAX]; /* "": none */
+    char id[S3_VERSION_ID_BYTES];
+    uint64_t bytes;
+};
+
 struct s3_bucket {
     struct bucket base;
     char region[64];
     bool is_path_style; /* the bucket's name is in the path rather than in the host name */
     uint32_t lock_days; /* for new objects; 0: the bucket's default */
     struct credentials credentials;
+    struct s3_version last_read; /* saves a listing for each further range */
 };
 
 /* ---- s3_request.c ---- */
@@ -29,5 +39,11 @@ enum repository_err s3_put_whole(struct bucket_put *put);
 enum repository_err s3_put_part(struct bucket_put *put);
 enum repository_err s3_put_last(struct bucket_put *put);
 void s3_put_abort(struct bucket_put *put);
+
+/* ---- s3_versions.c: the operations of kind.h ---- */
+
+enum repository_err s3_list_versions(struct repository *repository, const char *prefix,
+                                     bool lists_dirs, repository_visit_fn *visit, void *owner);
+extern const struct repository_kind s3_view_kind;
 
 #endif

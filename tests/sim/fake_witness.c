@@ -260,7 +260,7 @@ static enum repository_err kind_list(struct repository *r, const char *prefix, c
         if (is_missed || strncmp(o->name, prefix, strlen(prefix)) != 0 ||
             strcmp(o->name, after) <= 0)
             continue;
-        if (!visit(owner, &(struct repository_entry){ o->name, o->size }))
+        if (!visit(owner, &(struct repository_entry){ o->name, .bytes = o->size }))
             break;
     }
     return REPOSITORY_OK;
