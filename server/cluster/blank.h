@@ -31,8 +31,10 @@
 bool node_blank_awaits_repository(const struct node *node);
 bool node_blank_may_bootstrap(const struct node *node);
 
-/* Reports the cluster's current history in the repository; its ID is 0 if there is none. */
-void node_blank_on_repository(struct node *node, struct peer_history current);
+/* Reports the cluster's current history in the repository; its ID is 0 if there is none.
+ * `how_hidden` (copied) describes one that exists only in old versions, and is otherwise "". */
+void node_blank_on_repository(struct node *node, struct peer_history current,
+                              const char *how_hidden);
 
 bool node_blank_awaits_witness(const struct node *node);
 

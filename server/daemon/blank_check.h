@@ -4,13 +4,15 @@
  * A cluster that was promoted or restored, or whose --initial-cluster was brought up to date, has
  * an ID that the flags do not imply. So the history of another cluster ID counts too, if its
  * current timeline was started at a peer URL that the node knows, or its last heartbeat names one.
- * So does that of the native ID which the flags imply (membership.h).
+ * So does that of the native ID which the flags imply (membership.h). Failing those, any
+ * archive that has been deleted or overwritten counts (backup/format/hidden.h).
  *
  * Owner:    the daemon (embedded), which registers it as a component.
  * Thread:   the event loop; the repository is read in a job. */
 #ifndef SERVER_DAEMON_BLANK_CHECK_H
 #define SERVER_DAEMON_BLANK_CHECK_H
 
+#include "backup/format/hidden.h"
 #include "base/component.h"
 #include "server/archiver/repository_job.h"
 #include "server/daemon/initial_cluster.h"
@@ -29,6 +31,7 @@ struct blank_check {
     uint64_t current_cluster_id; /* under which `current` is archived */
     struct error doubt;    /* why `current` may belong to another cluster; unset: it does not */
     uint64_t unrelated_id; /* an archived cluster that has used none of the peer URLs; or 0 */
+    struct hidden_archive hidden;
     bool has_marker;
 };
 

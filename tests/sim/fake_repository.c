@@ -425,6 +425,55 @@ static enum repository_err kind_list_dirs(struct repository *r, const char *pref
     return REPOSITORY_OK;
 }
 
+static int version_compare(const void *a, const void *b)
+{
+    const struct object *x = *(const struct object *const *)a,
+                        *y = *(const struct object *const *)b;
+    int order = strcmp(x->name, y->name);
+    return order != 0 ? order : x->number > y->number ? -1 : x->number < y->number;
+}
+
+/* The removed objects are the old versions. Their times are not simulated. */
+static enum repository_err kind_list_versions(struct repository *r, const char *prefix,
+                                              bool lists_dirs, repository_visit_fn *visit,
+                                              void *owner)
+{
+    struct fake_repository *v = fake_repository_of(r);
+    struct object_path last = { "" };
+    size_t count = 0, visited = 0;
+    if (call_fails(r, FAIL_ONE_IN))
+        return unavailable(r);
+    const struct object **all = calloc(v->count + v->gone_count + 1, sizeof *all);
+    ASSERT(all != NULL);
+    for (size_t i = 0; i < v->count + v->gone_count; i++) {
+        all[count] = i < v->count ? &v->objects[i] : &v->gone[i - v->count];
+        count += text_has_prefix(all[count]->name, prefix);
+    }
+    qsort(all, count, sizeof *all, version_compare);
+    for (size_t i = 0; i < count; i++) {
+        const char *name = all[i]->name, *slash = strchr(name + strlen(prefix), '/');
+        if (lists_dirs && (!slash || strncmp(name, last.text, (size_t)(slash + 1 - name)) == 0))
+            continue;
+        snprintf(last.text, sizeof last.text, "%.*s",
+                 lists_dirs ? (int)(slash + 1 - name) : (int)strlen(name), name);
+        visited++;
+        if (!visit(owner,
+                   &(struct repository_entry){ last.text, all[i]->size,
+                                               !lists_dirs && all[i] != object_find(v, name) }))
+            break;
+    }
+    free(all);
+    pages_charge(r, prefix, visited);
+    return REPOSITORY_OK;
+}
+
+static void object_hide(struct fake_repository *v, size_t i)
+{
+    objects_grow(&v->gone, v->gone_count, &v->gone_capacity);
+    v->gone[v->gone_count] = object_take(v, i);
+    v->gone[v->gone_count++].gone_at = v->put_count;
+}
+
 static enum repository_err kind_remove(struct repository *r, const char *name)
 {
     struct fake_repository *v = fake_repository_of(r);
@@ -433,11 +482,8 @@ static enum repository_err kind_remove(struct repository *r, const char *name)
         return repository_fail(r, REPOSITORY_E_DENIED, "%s: members may not remove files", name);
     if (call_fails(r, FAIL_ONE_IN))
         return unavailable(r);
-    if (object_find(v, name)) {
-        objects_grow(&v->gone, v->gone_count, &v->gone_capacity);
-        v->gone[v->gone_count] = object_take(v, object_seek(v, name));
-        v->gone[v->gone_count++].gone_at = v->put_count;
-    }
+    if (object_find(v, name))
+        object_hide(v, object_seek(v, name));
     return call_fails(r, LOSE_ONE_IN) ? unavailable(r) : REPOSITORY_OK;
 }
 
@@ -452,6 +498,7 @@ static const struct repository_kind fake_repository_kind = {
     .get = kind_get,
     .list = kind_list,
     .list_dirs = kind_list_dirs,
+    .list_versions = kind_list_versions,
     .remove = kind_remove,
 };
 
@@ -579,6 +626,12 @@ void fake_repository_expire(struct fake_repository *v)
     for (size_t i = v->count; i-- > 0;)
         if (strstr(v->objects[i].name, "/timelines/") || !strchr(v->objects[i].name, '/'))
             free(object_take(v, i).bytes);
+}
+
+void fake_repository_hide(struct fake_repository *v)
+{
+    while (v->count > 0)
+        object_hide(v, v->count - 1);
 }
 
 bool fake_repository_has_lost_record(const struct fake_repository *v)

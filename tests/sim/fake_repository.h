@@ -61,6 +61,8 @@ void fake_repository_lose(struct fake_repository *fake_repository, uint64_t puts
 uint64_t fake_repository_puts(const struct fake_repository *fake_repository);
 /* Removes the marker and the timeline records, which an expiry rule reaches first. */
 void fake_repository_expire(struct fake_repository *fake_repository);
+/* Removes every object, as an intruder would in a bucket that keeps old versions. */
+void fake_repository_hide(struct fake_repository *fake_repository);
 /* Returns true if any rollback has erased a timeline record. */
 bool fake_repository_has_lost_record(const struct fake_repository *fake_repository);
 

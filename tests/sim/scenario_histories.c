@@ -95,7 +95,7 @@ static void start_all(struct scenario_run *s, struct start_over start_over)
     }
 }
 
-static void wipe_and_start_over(struct scenario_run *s, bool records_expire)
+static void wipe_and_start_over(struct scenario_run *s, void (*damage)(struct fake_repository *))
 {
     uint32_t count = s->sim->options.node_count;
     uint64_t history = start_and_archive(s);
@@ -104,8 +104,8 @@ static void wipe_and_start_over(struct scenario_run *s, bool records_expire)
     uint32_t timeline = node_history(sim_host_node(scenario_host(s, scenario_leader(s)))).timeline;
     for (uint32_t i = 0; i < count; i++)
         wipe(s, i);
-    if (records_expire)
-        fake_repository_expire(s->sim->fake_repository);
+    if (damage)
+        damage(s->sim->fake_repository);
     const struct start_over useless_flags[] = { { 0, 0 },
                                                 { history ^ 2, timeline },
                                                 { history, timeline - 1 } };
@@ -123,12 +123,17 @@ static void wipe_and_start_over(struct scenario_run *s, bool records_expire)
 
 static void test_all_wiped(struct scenario_run *s)
 {
-    wipe_and_start_over(s, false);
+    wipe_and_start_over(s, NULL);
 }
 
 static void test_wiped_and_expired(struct scenario_run *s)
 {
-    wipe_and_start_over(s, true);
+    wipe_and_start_over(s, fake_repository_expire);
+}
+
+static void test_wiped_and_hidden(struct scenario_run *s)
+{
+    wipe_and_start_over(s, fake_repository_hide);
 }
 
 /* A cluster that has served without a repository is given that of an earlier one. */
@@ -418,6 +423,8 @@ const struct scenario scenarios_of_histories[] = {
       .backup = ARCHIVE_ONLY },
     { "wiped-and-expired", "an archive whose records have expired is not empty",
       test_wiped_and_expired, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "wiped-and-hidden", "neither is one that exists only in old versions", test_wiped_and_hidden,
+      .nodes = 3, .backup = ARCHIVE_ONLY },
     { "used-repository", "the repository of an unrelated cluster stops only the archive",
       test_used_repository, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "bootstrap-waits", "a bootstrap waits for an unreachable repository",
