@@ -228,5 +228,5 @@ const struct ctl_command ctl_diff_command = {
     .examples = "holdfastctl diff \"1h ago\" latest app/ --repository file:///srv/backup",
     .has_json = true,
     .run = diff_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &change_values_flag, &change_secrets_flag),
+    .flags = CTL_COMMAND_FLAGS(SOURCE_REWIND_FLAGS, &change_values_flag, &change_secrets_flag),
 };

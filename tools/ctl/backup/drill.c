@@ -124,5 +124,5 @@ const struct ctl_command ctl_backup_drill_command = {
                 "--time \"1h ago\"",
     .has_json = true,
     .run = drill_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, TARGET_FLAGS),
+    .flags = CTL_COMMAND_FLAGS(SOURCE_REWIND_FLAGS, TARGET_FLAGS),
 };

@@ -42,7 +42,7 @@ void findings_begin(const struct source *s, bool is_open, struct damage_check *c
     struct error ignored;
     uint32_t current = 0;
     *check = (struct damage_check){ .cluster_id = 0 };
-    if (!is_open && !error_is_set(&c->damaged))
+    if ((!is_open && !error_is_set(&c->damaged)) || repository_is_rewound(s->repository))
         return;
     if (!c->is_chosen)
         current = timeline_number(newest);

@@ -253,8 +253,8 @@ const struct ctl_command ctl_history_command = {
     .summary = "Prints every change to a key, from the archive",
     .details = "Shows the time, user and size of each change, including compacted revisions.",
     .run = history_run,
-    .flags =
-        CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &change_values_flag, &change_secrets_flag),
+    .flags = CTL_COMMAND_FLAGS(SOURCE_REWIND_FLAGS, &since_flag, &change_values_flag,
+                               &change_secrets_flag),
 };
 
 const struct ctl_command ctl_blame_command = {
@@ -263,6 +263,6 @@ const struct ctl_command ctl_blame_command = {
     .arguments = "<prefix> --repository <URL>",
     .summary = "Prints who last modified or deleted each key under a prefix, from the archive",
     .run = blame_run,
-    .flags =
-        CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &change_values_flag, &change_secrets_flag),
+    .flags = CTL_COMMAND_FLAGS(SOURCE_REWIND_FLAGS, &since_flag, &change_values_flag,
+                               &change_secrets_flag),
 };

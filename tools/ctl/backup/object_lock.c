@@ -15,11 +15,12 @@ void object_lock_print(struct repository *repository, struct output *o)
     }
     output_uint(o, "object_lock_days", days);
     if (days > 0)
-        output_line(
-            o, "Locked    object lock protects each new file from deletion for %" PRIu32 " days\n",
-            days);
+        output_line(o,
+                    "Locked    object lock keeps each new version of a file for %" PRIu32 " days\n",
+                    days);
     else
-        output_line(
-            o,
-            "Locked    no: enable object lock, or deny the members permission to delete files\n");
+        output_line(o,
+                    "Locked    no: whoever may write to the repository may be able to destroy the "
+                    "backup;\n"
+                    "          see docs/how-to/protect-the-backup.md\n");
 }

@@ -52,6 +52,13 @@ static void succession_print(struct source *s, uint64_t cluster_id)
     struct timeline_record restored;
     struct heartbeat heartbeat;
     struct error error;
+    if (repository_is_rewound(s->repository)) {
+        fputs("Next      Give the members a new repository and new keys. A record there cannot "
+              "fence\n"
+              "          the old cluster, so make sure that its members never start again.\n",
+              s->ctl->out);
+        return;
+    }
     if (!timelines_head(s->repository, cluster_id, &head, &error) || head.number_max == 0)
         return;
     if (head.current.number > 0 &&
@@ -302,7 +309,7 @@ const struct ctl_command ctl_restore_command = {
     .is_action = true,
     .run = run_restore,
     .flags = CTL_COMMAND_FLAGS(
-        SOURCE_FLAGS, TARGET_FLAGS, &new_member_data_dir_flag, &new_member_name_flag,
+        SOURCE_REWIND_FLAGS, TARGET_FLAGS, &new_member_data_dir_flag, &new_member_name_flag,
         &new_member_cluster_flag, &new_member_token_flag, &new_member_peer_urls_flag,
         &new_member_unit_flag, &new_member_bump_flag, &new_member_encryption_key_flag,
         &restore_prefix_flag, &restore_into_flag, &restore_dry_run_flag, &restore_overwrite_flag,

@@ -7,17 +7,21 @@
 #include <string.h>
 #include <sys/time.h>
 
+#include "backup/format/hidden.h"
 #include "backup/format/meta.h"
 #include "backup/format/retention.h"
 #include "backup/format/verification.h"
 #include "backup/restore/fallback.h"
 #include "backup/restore/snapshot_restore.h"
+#include "backup/restore/time_spec.h"
 #include "backup/restore/trust.h"
 #include "base/number.h"
 #include "rpc/loop/loop.h"
 
 const struct flag source_repository_flag =
     FLAG("repository", FLAG_TEXT, "", "repository URL, as in holdfastd --backup-repository");
+const struct flag source_repository_time_flag =
+    FLAG("repository-time", FLAG_TEXT, "", "read a versioned S3 bucket as it was at this time");
 const struct flag source_cluster_flag =
     FLAG("cluster", FLAG_TEXT, "", "cluster ID, if the repository holds several clusters");
 const struct flag source_timeline_flag =
@@ -42,6 +46,24 @@ static bool loop_create(struct source *s, struct ctl_error *ret_error)
            ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot create an event loop: %s", s->error.message);
 }
 
+static bool handles_rewind(struct source *s, struct ctl_error *ret_error)
+{
+    const char *text = ctl_flag_text(&s->ctl->args, &source_repository_time_flag);
+    uint64_t wall_ms;
+    if (!ctl_flag_is_given(&s->ctl->args, &source_repository_time_flag))
+        return true;
+    if (!time_spec_parse(text, source_now_ms(), &wall_ms) || wall_ms == 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "invalid --repository-time \"%.100s\": use RFC 3339 or a duration such as "
+                        "\"1h ago\"",
+                        text);
+    for (size_t i = 0; i < REDO_HANDLES_MAX; i++)
+        if (repository_rewind(s->handles[i], wall_ms) != REPOSITORY_OK)
+            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--repository-time: %s",
+                            repository_error(s->handles[i]));
+    return true;
+}
+
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
 {
     *s = (struct source){ .ctl = ctl };
@@ -59,6 +81,8 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
                                   keys[0] != '\0' ? &s->keys : NULL, &s->error))
         return fail(s, ret_error);
     s->repository = s->handles[0];
+    if (!handles_rewind(s, ret_error))
+        return false;
     if (!ctl_flag_bool(&ctl->args, &source_allow_unverified_flag) &&
         !trust_check(s->repository, &s->error))
         return fail(s, ret_error);
@@ -66,9 +90,12 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
         fputs("Warning: signatures are not checked: anyone who can write to the repository may "
               "have forged this backup\n",
               ctl->errors);
-    return catalog_open(&s->catalog, s->repository, ctl_flag_text(&ctl->args, &source_cluster_flag),
-                        ctl_flag_text(&ctl->args, &source_timeline_flag), &s->error) ||
-           fail(s, ret_error);
+    if (catalog_open(&s->catalog, s->repository, ctl_flag_text(&ctl->args, &source_cluster_flag),
+                     ctl_flag_text(&ctl->args, &source_timeline_flag), &s->error))
+        return true;
+    if (!repository_had_outage(s->repository))
+        hidden_explain(s->repository, &s->error);
+    return fail(s, ret_error);
 }
 
 bool source_extend(struct source *s, struct catalog_horizon horizon, struct ctl_error *ret_error)
@@ -263,8 +290,9 @@ void source_unchecked_print(const struct source *s, struct output *o,
 
 void source_record_verification(const struct source *s, uint64_t restore_ms)
 {
-    if (verification_put(s->repository, &s->catalog.timeline.id, source_now_ms(), restore_ms) !=
-        REPOSITORY_OK)
+    if (!repository_is_rewound(s->repository) &&
+        verification_put(s->repository, &s->catalog.timeline.id, source_now_ms(), restore_ms) !=
+            REPOSITORY_OK)
         fprintf(s->ctl->errors, "Warning: cannot write the verification record: %s\n",
                 repository_error(s->repository));
 }

@@ -15,12 +15,15 @@
 #include "tools/ctl/cli/run.h"
 
 extern const struct flag source_repository_flag, source_cluster_flag, source_timeline_flag,
-    source_keys_flag, source_allow_unverified_flag, source_window_flag;
+    source_keys_flag, source_allow_unverified_flag, source_window_flag, source_repository_time_flag;
 
 /* The flags that source_open reads, for CTL_COMMAND_FLAGS. */
 #define SOURCE_FLAGS                                                                         \
     &source_repository_flag, &source_cluster_flag, &source_timeline_flag, &source_keys_flag, \
         &source_allow_unverified_flag
+
+/* Those of a command that also works on a view of an earlier time (repository_rewind). */
+#define SOURCE_REWIND_FLAGS SOURCE_FLAGS, &source_repository_time_flag
 
 enum { SOURCE_PATH_BYTES = 4096 };
 
@@ -51,9 +54,9 @@ void source_record_verification(const struct source *s, uint64_t restore_ms);
 
 uint64_t source_now_ms(void); /* wall clock */
 
-/* Opens the archive given by --repository, --keys, --allow-unverified, --cluster and --timeline.
- * Warns if the backup cannot be authenticated (backup/restore/trust.h). The caller must call
- * source_close even on failure. */
+/* Opens the archive given by --repository and the other SOURCE_REWIND_FLAGS. Warns if the backup
+ * cannot be authenticated (backup/restore/trust.h). The caller must call source_close even on
+ * failure. */
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error) MUST_USE;
 /* The catalog begins with only the newest base backup; see catalog_extend. */
 bool source_extend(struct source *s, struct catalog_horizon horizon, struct ctl_error *ret_error)

@@ -184,5 +184,5 @@ const struct ctl_command ctl_backup_status_command = {
     .examples = "holdfastctl backup status --repository s3://bucket/prefix --keys recovery.key",
     .has_json = true,
     .run = backup_status_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
+    .flags = CTL_COMMAND_FLAGS(SOURCE_REWIND_FLAGS),
 };
