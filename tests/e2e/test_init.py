@@ -213,6 +213,20 @@ def test_credentials_are_shared_and_tested_when_they_change(repository):
     assert apply() == [], "the bucket is not needed otherwise"
 
 
+def test_the_pruners_credentials_stay_with_the_operator(repository):
+    pathlib.Path("aws").write_text("[default]\naws_access_key_id = member\naws_secret_access_key = b\n")
+    with Bucket() as bucket:
+        assert "IAM policies" in ctl("init", "--out", "prod", *MEMBERS, "--backup", f"{bucket.url}&credentials=aws")
+    assert json.loads(pathlib.Path("prod/operator/members.policy.json").read_text())["Statement"]
+    pruner = pathlib.Path("prod/operator/pruner.credentials")
+    pruner.write_text("[default]\naws_access_key_id = mighty\naws_secret_access_key = c\n")
+    apply()
+    assert "credentials=pruner.credentials" in pathlib.Path("prod/operator/context.yaml").read_text()
+    assert [path for path, text in contents().items() if b"mighty" in text] == [pruner]
+    shutil.copy(pruner, "prod/files/backup.credentials")
+    assert "has the pruner's credentials" in refusal(*APPLY)
+
+
 def test_a_backup_can_be_added(repository):
     ctl("init", "--out", "prod", *MEMBERS, "--backup", "none")
     edit("settings:", f'settings:\n  backup-repository: "{repository}"')

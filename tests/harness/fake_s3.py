@@ -2,6 +2,7 @@
 not let members delete. It checks no signatures; s3.py has a server that does."""
 
 import bisect
+import datetime
 import http.server
 import itertools
 import threading
@@ -63,13 +64,7 @@ class Bucket(http.server.ThreadingHTTPServer):
             return failure(404, "NoSuchKey")
         if name in self.cold:
             return failure(403, "InvalidObjectState")
-        content = self.objects[name]
-        if "Range" not in headers:
-            return 200, content, {}
-        first, last = map(int, headers["Range"].removeprefix("bytes=").split("-"))
-        if not (part := content[first:last + 1]):
-            return failure(416, "InvalidRange")
-        return 206, part, {"Content-Range": f"bytes {first}-{first + len(part) - 1}/{len(content)}"}
+        return content_read(self.objects[name], headers)
 
     def write(self, name, query, headers, body):
         if "uploads" in query:
@@ -98,6 +93,80 @@ class Bucket(http.server.ThreadingHTTPServer):
             if method == "DELETE":
                 return failure(403, "AccessDenied")
             return self.read(name, headers) if method in ("GET", "HEAD") else self.write(name, query, headers, body)
+
+
+class VersionedBucket(Bucket):
+    """Keeps every version, and lets anyone delete. Its clock advances by a millisecond with each change."""
+
+    def __init__(self):
+        super().__init__()
+        self.versions = {}  # by name, oldest first: the time, and the content or, for a delete marker, None
+        self.clock = datetime.datetime(2026, 1, 1)
+        self.versions_failure = None
+
+    def now(self):
+        return self.clock.isoformat(timespec="milliseconds") + "Z"
+
+    def change(self, name, content):
+        """The caller holds the lock, unless nothing else uses the bucket."""
+        self.clock += datetime.timedelta(milliseconds=1)
+        self.versions.setdefault(name, []).append((self.now(), content))
+        if self.objects.pop(name, None) is not None:
+            self.names.remove(name)
+        if content is not None:
+            self.objects[name] = content
+            bisect.insort(self.names, name)
+
+    def write(self, name, query, headers, body):
+        response = super().write(name, query, headers, body)
+        if response[0] == 200 and not {"uploads", "partNumber"} & set(query):
+            self.change(name, self.objects[name])
+        return response
+
+    def version_entries(self, prefix, delimiter, after, after_id):
+        """Yields each entry of a listing, with the markers that continue after it."""
+        for name in sorted(name for name in self.versions if name.startswith(prefix)):
+            if delimiter and (end := name.find(delimiter, len(prefix)) + 1):
+                if name[:end] > after:
+                    after = name[:end]
+                    yield f"<CommonPrefixes><Prefix>{after}</Prefix></CommonPrefixes>", after, ""
+            elif name >= after:
+                for number in reversed(range(int(after_id or 0) if name == after else len(self.versions[name]))):
+                    time, content = self.versions[name][number]
+                    tag = "DeleteMarker" if content is None else "Version"
+                    yield (f"<{tag}><Key>{name}</Key><VersionId>{number}</VersionId><LastModified>{time}</LastModified>"
+                           f"<Size>{len(content or '')}</Size></{tag}>"), name, number
+
+    def version_page(self, query):
+        entries = self.version_entries(*(query.get(name, "") for name in
+                                         ("prefix", "delimiter", "key-marker", "version-id-marker")))
+        page = list(itertools.islice(entries, min(int(query["max-keys"]), PAGE_NAMES)))
+        more = next(entries, None) and (f"<IsTruncated>true</IsTruncated><NextKeyMarker>{page[-1][1]}</NextKeyMarker>"
+                                        f"<NextVersionIdMarker>{page[-1][2]}</NextVersionIdMarker>")
+        return success(f"<ListVersionsResult>{more or ''}{''.join(entry[0] for entry in page)}</ListVersionsResult>")
+
+    def respond(self, method, url, headers, body):
+        query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
+        name = urllib.parse.unquote(url.path).partition("/bucket/")[2]
+        if not ({"versions", "versionId"} & set(query) or (method == "DELETE" and not query)):
+            return super().respond(method, url, headers, body)
+        with self.lock:
+            self.requests.append(f"{method} {name or query}")
+            if "versions" in query:
+                return self.versions_failure or self.version_page(query)
+            if "versionId" in query:
+                return content_read(self.versions[name][int(query["versionId"])][1], headers)
+            self.change(name, None)
+            return success()
+
+
+def content_read(content, headers):
+    if "Range" not in headers:
+        return 200, content, {}
+    first, last = map(int, headers["Range"].removeprefix("bytes=").split("-"))
+    if not (part := content[first:last + 1]):
+        return failure(416, "InvalidRange")
+    return 206, part, {"Content-Range": f"bytes {first}-{first + len(part) - 1}/{len(content)}"}
 
 
 def success(xml=""):

@@ -5,6 +5,7 @@
  * cannot read the backup. */
 #include <unistd.h>
 
+#include "backup/format/hidden.h"
 #include "backup/format/marker.h"
 #include "backup/repository/probe.h"
 #include "backup/restore/trust.h"
@@ -13,14 +14,29 @@
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/setup/backup_init.h"
+#include "tools/ctl/setup/policy.h"
 
 static const struct flag another_cluster_flag =
     FLAG("another-cluster", FLAG_BOOL, "false",
          "generate keys for a further cluster in a repository that has a signed backup");
 static const struct flag recovery_key_flag = FLAG(
     "recovery-key", FLAG_TEXT, "", "write the recovery key to this new file, without prompting");
+static const struct flag policies_flag =
+    FLAG("policies", FLAG_TEXT, "", "only write the IAM policies for an S3 URL to this directory");
 
 /* ---- the repository ---- */
+
+/* New files would bury the evidence, and the prefix is evidently not safe. */
+static bool hidden_check(struct repository *repository, struct error *error)
+{
+    struct hidden_archive hidden;
+    return hidden_find(repository, &hidden, error) &&
+           (!hidden.is_found ||
+            error_set(error,
+                      "the repository is not empty: %s. For a new backup, choose another "
+                      "bucket or prefix",
+                      hidden_describe(&hidden).message));
+}
 
 /* Nodes with different signing keys reject each other's files, including the record of a promotion,
  * so a cluster keeps one signing key for as long as it uses a repository. */
@@ -41,11 +57,17 @@ bool backup_repository_prepare(struct output *o, const char *url, const char *re
     struct repository *repository;
     if (repository_open(&repository, url, error) != REPOSITORY_OK)
         return false;
-    bool ok = probe_run(repository, error) == REPOSITORY_OK && marker_put(repository, error) &&
+    bool ok = probe_run(repository, error) == REPOSITORY_OK &&
+              (remedy == NULL || hidden_check(repository, error)) &&
+              marker_put(repository, error) &&
               (remedy == NULL || new_signer_check(repository, remedy, error));
     if (ok && o != NULL) {
         output_line(o, "The repository passed the read and write test.\n");
         object_lock_print(repository, o);
+        if (text_has_prefix(url, "s3://") && repository_may_remove(repository))
+            output_line(
+                o, "Access    these credentials may delete files, which the members' should not;\n"
+                   "          `backup init --policies DIR` writes policies for them\n");
         output_line(o, "\n");
     }
     repository_close(repository);
@@ -193,6 +215,25 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
                "--recipient uses your own keys, so there is nothing to write to --recovery-key");
 }
 
+/* The credentials for the test of a repository need their policy first. */
+static bool policies_write(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
+    struct files files = { .dir = ctl_flag_text(&ctl->args, &policies_flag) };
+    if (ctl_flag_is_given(&ctl->args, &key_files_members_flag))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--policies generates no keys; repeat the command without it for those");
+    if (!policy_put_for_backup(&files, "", url) || !policy_put_for_witness(&files, "", url))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--policies needs a valid --repository of the form s3://bucket/prefix");
+    *ret_error = (struct ctl_error){ .code = CTL_EXIT_ERROR };
+    if (!files_commit(&files, &ret_error->cause))
+        return false;
+    output_text(ctl->result, "policies", files.dir);
+    fprintf(ctl->out, "%s\n", policy_advice(files.dir));
+    return true;
+}
+
 static bool init(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     const char *path = ctl_flag_text(&ctl->args, &key_files_members_flag);
@@ -232,7 +273,10 @@ static bool init(const struct ctl *ctl, struct ctl_error *ret_error)
 static enum ctl_exit backup_init_run(struct ctl *ctl)
 {
     struct ctl_error error;
-    return init(ctl, &error) ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    bool ok = ctl_flag_text(&ctl->args, &policies_flag)[0] != '\0'
+                  ? flags_check(ctl, &error) && policies_write(ctl, &error)
+                  : init(ctl, &error);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
 const struct ctl_command ctl_backup_init_command = {
@@ -245,7 +289,8 @@ const struct ctl_command ctl_backup_init_command = {
                "instead, pass their public keys: --recipient age1…,age1…\n"
                "Standbys must decrypt the backup, so --standby-keys writes a separate key file\n"
                "for them. Without --keys, only tests the repository and marks it as initialized.",
-    .examples = "holdfastctl backup init --repository s3://bucket/prefix --keys members.keys\n"
+    .examples = "holdfastctl backup init --repository s3://bucket/prefix --policies policies\n"
+                "holdfastctl backup init --repository s3://bucket/prefix --keys members.keys\n"
                 "holdfastctl backup init --repository s3://bucket/prefix --keys members.keys "
                 "--recovery-key recovery.key",
     .is_action = true,
@@ -253,5 +298,5 @@ const struct ctl_command ctl_backup_init_command = {
     .run = backup_init_run,
     .flags = CTL_COMMAND_FLAGS(&source_repository_flag, &key_files_members_flag,
                                &key_files_recipient_flag, &key_files_standby_flag,
-                               &recovery_key_flag, &another_cluster_flag),
+                               &recovery_key_flag, &another_cluster_flag, &policies_flag),
 };

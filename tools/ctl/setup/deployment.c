@@ -11,8 +11,10 @@
 #include "backup/repository/probe.h"
 #include "base/checksum.h"
 #include "tools/ctl/setup/backup_init.h"
+#include "tools/ctl/setup/policy.h"
 
 #define NODE_FILE(name) CONTEXT_NODE_DIR "/" name
+#define PRUNER_FILE     "pruner.credentials" /* in operator/ */
 
 /* The ledger comes first, so that a machine has it before anything that it records. */
 static const char generated_files[] =
@@ -98,6 +100,23 @@ static const char *required_text(struct deployment *d, const char *name)
     return error_is_set(&d->files.problem) ? NULL : text;
 }
 
+/* The right to delete backups must not reach a machine, under whatever name. */
+static bool pruner_check(struct deployment *d)
+{
+    struct slice own = slice_trim(files_get(&d->files, "operator/" PRUNER_FILE));
+    for (const char *rest = d->shared_files, *name; (name = str_next(&rest, ',')) != NULL;) {
+        const char *path = str_format("files/%s", name);
+        if (str_equal(name, PRUNER_FILE) ||
+            (own.size > 0 && strstr(files_text(&d->files, path), str_of(own))))
+            return error_set(d->error,
+                             "%.300s has the pruner's credentials, which every machine would get. "
+                             "Keep them only in %.300s, and give the members their own",
+                             files_path(&d->files, path),
+                             files_path(&d->files, "operator/" PRUNER_FILE));
+    }
+    return true;
+}
+
 static bool shared_files_read(struct deployment *d)
 {
     d->shared_files = files_list(&d->files, "files");
@@ -135,7 +154,7 @@ bool deployment_read(struct deployment *d)
                          now->machines[0].host);
     if (!last || !str_equal(last->fields[1], now->digest))
         deployment_note(d, "Record the changes to " DESCRIPTION_FILE);
-    return shared_files_read(d);
+    return shared_files_read(d) && pruner_check(d);
 }
 
 /* ---- repositories ---- */
@@ -341,15 +360,32 @@ static bool client_generate(struct deployment *d, const char *name)
     return authority_certify(d, str_format("%s/client", name), name, "");
 }
 
-/* The operator's credentials begin as a copy of the machines', and may be given more rights. */
+/* The operator uses the pruner's credentials or, until there are any, a copy of the machines'. */
+static const char *operator_url(struct deployment *d)
+{
+    const char *url = repository_of(d);
+    const char *shared = credentials_name(url);
+    struct slice old = context_credentials_of(url);
+    if (text_has_prefix(url, "s3://") && files_text(&d->files, "operator/" PRUNER_FILE))
+        return old.data
+                   ? str_format("%.*s" PRUNER_FILE "%s", (int)((const char *)old.data - url), url,
+                                (const char *)old.data + old.size)
+                   : str_format("%s%ccredentials=" PRUNER_FILE, url, strchr(url, '?') ? '&' : '?');
+    const char *own = shared ? str_format("operator/%s", shared) : NULL;
+    if (own && !files_text(&d->files, own))
+        files_put(&d->files, own, files_get(&d->files, str_format("files/%s", shared)), 0600);
+    return url_for(url, "");
+}
+
 static bool operator_generate(struct deployment *d)
 {
-    const char *credentials = credentials_name(repository_of(d));
-    const char *own = credentials ? str_format("operator/%s", credentials) : NULL;
-    if (own && !files_text(&d->files, own))
-        files_put(&d->files, own, files_get(&d->files, str_format("files/%s", credentials)), 0600);
+    const char *witness = description_value(&d->description, NULL, "witness");
+    bool is_first = !files_text(&d->files, "operator/" CONTEXT_FILE);
+    if (policy_put_for_backup(&d->files, "operator/", repository_of(d)) && is_first)
+        deployment_advise(d, policy_advice(files_path(&d->files, "operator")));
+    policy_put_for_witness(&d->files, "operator/", witness);
     files_put(&d->files, "operator/" CONTEXT_FILE,
-              slice_of_text(context_of(d, "root", url_for(repository_of(d), ""))), 0644);
+              slice_of_text(context_of(d, "root", operator_url(d))), 0644);
     return authority_certify(d, "operator/root", "root", "");
 }
 
