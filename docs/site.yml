@@ -59,10 +59,12 @@ nav:
       - Object stores: docs/object-stores.md
       - Bulk changes and alerts: docs/incidents.md
       - Test and prune the backup: docs/how-to/verify-backups.md
+      - Protect the backup: docs/how-to/protect-the-backup.md
       - Automatic restore: docs/automatic-restore.md
       - Undo an incident: docs/how-to/undo-an-incident.md
       - Undelete a Kubernetes namespace: docs/kubernetes-undelete.md
       - Restore a lost cluster: docs/how-to/restore-a-lost-cluster.md
+      - Recover from ransomware: docs/how-to/recover-from-ransomware.md
       - Restore a snapshot: docs/how-to/restore-a-snapshot.md
       - Roll a cluster back: docs/how-to/roll-back-a-cluster.md
       - Set up a witness: docs/how-to/set-up-a-witness.md

@@ -42,7 +42,9 @@ def test_the_number_of_commands():
 
 
 def test_every_guide_is_followed():
-    followed = set(re.findall(r'(?:follow\("|"how-to/)([\w-]+)', pathlib.Path(__file__).read_text()))
+    here = pathlib.Path(__file__)
+    tests = here.read_text() + (here.parents[1] / "interop/stores/test_ransomware.py").read_text()  # needs MinIO
+    followed = set(re.findall(r'(?:follow\("|"how-to/)([\w-]+)', tests))
     assert {page.stem for page in DOCS.glob("how-to/*.md")} <= followed
 
 

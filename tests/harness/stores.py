@@ -20,7 +20,7 @@ import urllib.parse
 import pytest
 
 from harness import s3
-from harness.cluster import free_ports, run, wait_until
+from harness.cluster import ctl, free_ports, run, wait_until
 
 PROGRAMS = pathlib.Path(os.environ.get("HOLDFAST_STORES", "build/peers")).resolve()
 START_S = 180
@@ -100,9 +100,13 @@ class S3(Store):
         return super().__enter__()
 
 
+def minio_program():
+    return from_conda("minio", "minio", "minio-server=2025.01.20.14.49.07", "minio-client")
+
+
 class MinIO(S3):
     def start(self):
-        self.program = from_conda("minio", "minio", "minio-server=2025.01.20.14.49.07", "minio-client")
+        self.program = minio_program()
         self.serve(self.program, "server", "--quiet", "--address", f"127.0.0.1:{self.port}", "data",
                    MINIO_ROOT_USER=self.KEY, MINIO_ROOT_PASSWORD=self.SECRET, MINIO_BROWSER="off", MINIO_UPDATE="off")
         wait_until(lambda: self.mc("alias", "set", "store", self.endpoint, self.KEY, self.SECRET,
@@ -118,6 +122,24 @@ class MinIO(S3):
         self.mc("admin", "policy", "create", "store", name, self.file(f"{name}.json", policy))
         self.mc("admin", "policy", "attach", "store", name, "--user", name)
         return self.credentials_file(name, f"{name}-secret")
+
+
+class ProtectedMinIO(MinIO):
+    """Its buckets have object lock, and its URLs have only the rights that `backup init --policies` grants: those of
+    the witness in the bucket of that name, and otherwise those of the members."""
+
+    def bucket(self, name):
+        super().bucket(name, locked=True)
+        self.mc("retention", "set", "--default", "compliance", "1d", f"store/{name}")
+
+    def url(self, bucket, prefix, role=None):
+        role = role or ("witness" if bucket == "witness" else "members")
+        user, policies = f"{bucket}-{prefix}-{role}", self.directory / "policies"
+        credentials = self.directory / f"{user}.credentials"
+        if not credentials.exists():
+            ctl("backup", "init", "--repository", super().url(bucket, prefix), "--policies", policies)
+            self.user(user, (policies / f"{role}.policy.json").read_text())
+        return super().url(bucket, prefix, credentials)
 
 
 class SeaweedFS(S3):

@@ -16,8 +16,10 @@ from harness.membership import get, put
 from harness.standby import accepts_writes, standbys_of, wait_value
 from harness.witness import site_lost, witness_add
 
-STORES = {"minio": stores.MinIO, "seaweedfs": stores.SeaweedFS, "versitygw": stores.VersityGW,
-          "azurite": stores.Azurite, "gcs": stores.FakeGCS}
+STORES = {"minio": stores.MinIO, "minio-policies": stores.ProtectedMinIO, "seaweedfs": stores.SeaweedFS,
+          "versitygw": stores.VersityGW, "azurite": stores.Azurite, "gcs": stores.FakeGCS}
+
+KEEP_LEAST = "--window 1s --days 0 --weeks 0 --months 0".split()
 
 
 @pytest.fixture(scope="module", params=STORES)
@@ -36,6 +38,8 @@ def contract_check(url, pattern="*"):
 
 def test_the_contract(store):
     """The archive's names do not depend on the one point in which SeaweedFS differs (backup/format/object_path.h)."""
+    if type(store) is stores.ProtectedMinIO:  # the contract includes removals, which no node may make
+        return contract_check(stores.MinIO.url(store, "backup", "contract"))
     contract_check(store.url("backup", "contract"), "!(*_sorts_by_its_slash)" if type(store) is stores.SeaweedFS else "*")
 
 
@@ -59,8 +63,10 @@ def test_backup_and_restore(store):
         put(cluster, "key", "value")
         wait_archived(cluster)
         expected = holdfastctl(cluster.endpoints, "get", "", "--from-key").stdout
-    for words in ("verify", "--replay"), ("prune",), ("drill",):
-        ctl("backup", *words, "--repository", url)
+    pruner = store.url("backup", "restore", "pruner") if type(store) is stores.ProtectedMinIO else url
+    for words in ("verify", "--replay"), ("prune", "--force", *KEEP_LEAST), ("drill",):
+        assert "cannot" not in ctl("backup", *words, "--repository", pruner)
+    assert "cannot" not in ctl("backup", "verify", "--days", "7", "--repository", url)
     with Cluster(1) as cluster:
         restore_member(cluster.nodes[0], url)
         assert holdfastctl(cluster.start().endpoints, "get", "", "--from-key").stdout == expected
