@@ -11,9 +11,11 @@
 #include "backup/repository/probe.h"
 #include "base/checksum.h"
 #include "tools/ctl/setup/backup_init.h"
+#include "tools/ctl/setup/policy.h"
 
 #define NODE_FILE(name)    CONTEXT_NODE_DIR "/" name
-#define REPOSITORY_CA_FILE "repository.ca"
+#define REPOSITORY_CA_FILE "repository.ca"      /* in operator/ */
+#define PRUNER_FILE        "pruner.credentials" /* likewise */
 
 /* The ledger comes first, so that a machine has it before anything that it records. */
 static const char generated_files[] =
@@ -100,6 +102,31 @@ static const char *required_text(struct deployment *d, const char *name)
     return error_is_set(&d->files.problem) ? NULL : text;
 }
 
+/* Returns the first secret key in a file of AWS profiles, or else the whole file. */
+static const char *secret_of(const char *text)
+{
+    const char *at = strstr(text, "aws_secret_access_key");
+    at = at ? strchr(at, '=') : NULL;
+    return str_of(slice_trim(at ? slice_of(at + 1, strcspn(at + 1, "\n")) : slice_of_text(text)));
+}
+
+/* The right to delete backups must not reach a machine, under whatever name. */
+static bool pruner_check(struct deployment *d)
+{
+    const char *own = secret_of(files_text(&d->files, "operator/" PRUNER_FILE) ?: "");
+    for (const char *rest = d->shared_files, *name; (name = str_next(&rest, ',')) != NULL;) {
+        const char *path = str_format("files/%s", name);
+        if (str_equal(name, PRUNER_FILE) ||
+            (own[0] != '\0' && strstr(files_text(&d->files, path), own)))
+            return error_set(d->error,
+                             "%.300s has the pruner's credentials, which every machine would get. "
+                             "Keep them only in %.300s, and give the members their own",
+                             files_path(&d->files, path),
+                             files_path(&d->files, "operator/" PRUNER_FILE));
+    }
+    return true;
+}
+
 static bool shared_files_read(struct deployment *d)
 {
     d->shared_files = files_list(&d->files, "files");
@@ -138,7 +165,7 @@ bool deployment_read(struct deployment *d)
                          now->machines[0].host);
     if (!last || !str_equal(last->fields[1], now->digest))
         deployment_note(d, "Record the changes to " DESCRIPTION_FILE);
-    return shared_files_read(d);
+    return shared_files_read(d) && pruner_check(d);
 }
 
 /* ---- repositories ---- */
@@ -342,23 +369,36 @@ static bool client_generate(struct deployment *d, const char *name)
     return authority_certify(d, str_format("%s/client", name), name, "");
 }
 
-/* The operator's credentials begin as a copy of the machines', and may be given more rights. */
-static bool operator_generate(struct deployment *d)
+/* The operator uses the pruner's credentials or, until there are any, a copy of the machines'. */
+static const char *operator_url(struct deployment *d)
 {
     const char *url = repository_of(d);
     const char *credentials = repository_url_shared_file(url, PORTABLE_CREDENTIALS);
     const char *ca = repository_url_shared_file(url, PORTABLE_CA);
-    const char *own = credentials ? str_format("operator/%s", credentials) : NULL;
-    if (own && !files_text(&d->files, own))
-        files_put(&d->files, own, files_get(&d->files, str_format("files/%s", credentials)), 0600);
-    if (credentials)
-        url = repository_url_with_path(url, PORTABLE_CREDENTIALS, credentials);
     if (ca) {
         files_put(&d->files, "operator/" REPOSITORY_CA_FILE,
                   files_get(&d->files, str_format("files/%s", ca)), 0644);
         url = repository_url_with_path(url, PORTABLE_CA, REPOSITORY_CA_FILE);
     }
-    files_put(&d->files, "operator/" CONTEXT_FILE, slice_of_text(context_of(d, "root", url)), 0644);
+    if (portable_is_bucket(url) && files_text(&d->files, "operator/" PRUNER_FILE))
+        return repository_url_with_credentials(url, PRUNER_FILE);
+    if (!credentials)
+        return url;
+    const char *own = str_format("operator/%s", credentials);
+    if (!files_text(&d->files, own))
+        files_put(&d->files, own, files_get(&d->files, str_format("files/%s", credentials)), 0600);
+    return repository_url_with_path(url, PORTABLE_CREDENTIALS, credentials);
+}
+
+static bool operator_generate(struct deployment *d)
+{
+    const char *witness = description_value(&d->description, NULL, "witness");
+    bool is_first = !files_text(&d->files, "operator/" CONTEXT_FILE);
+    if (policy_put_for_backup(&d->files, "operator/", repository_of(d)) && is_first)
+        deployment_advise(d, policy_advice(files_path(&d->files, "operator")));
+    policy_put_for_witness(&d->files, "operator/", witness);
+    files_put(&d->files, "operator/" CONTEXT_FILE,
+              slice_of_text(context_of(d, "root", operator_url(d))), 0644);
     return authority_certify(d, "operator/root", "root", "");
 }
 

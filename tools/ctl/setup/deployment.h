@@ -81,6 +81,9 @@ const char *repository_url_shared_file(const char *url, enum portable_file file)
 /* Returns the URL with another path for a file that it names. */
 const char *repository_url_with_path(const char *url, enum portable_file file, const char *path);
 
+/* Returns a bucket's URL with other credentials: for S3, the file's default profile. */
+const char *repository_url_with_credentials(const char *url, const char *path);
+
 /* Adds the options that this shell supplies to a setting's URL in the description, and shares their
  * files. Warns of what else the machines need. Returns the URL to test on this machine, or NULL. */
 const char *repository_url_complete(struct deployment *d, const char *key) MUST_USE;

@@ -19,6 +19,16 @@ const char *repository_url_with_path(const char *url, enum portable_file file, c
     return str_format("%.*s%s%s", (int)(at - url), url, path, at + old.size);
 }
 
+const char *repository_url_with_credentials(const char *url, const char *path)
+{
+    const char *location = str_next(&url, '?'), *options = str_format("credentials=%s", path);
+    for (const char *option; (option = str_next(&url, '&')) != NULL;)
+        if (!text_has_prefix(option, "credentials=") && !text_has_prefix(option, "profile="))
+            options = str_join(options, "&", option);
+    return str_format(text_has_prefix(location, "s3://") ? "%s?%s&profile=default" : "%s?%s",
+                      location, options);
+}
+
 /* Returns the URL with the paths that its shared files have on this machine. */
 static const char *url_here(const struct deployment *d, const char *url)
 {
