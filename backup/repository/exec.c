@@ -7,8 +7,8 @@
  *                                  than was requested
  *   COMMAND remove NAME            succeeds even if the object does not exist
  *
- * The exit status is the result (enum status). Standard input is a complete file rather than a
- * pipe, so a command can never mistake truncated input for the whole object. */
+ * The exit status is the result (enum status). Except for a probe, standard input is a complete
+ * file rather than a pipe, so a command can never mistake truncated input for the whole object. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -19,6 +19,7 @@
 #include "backup/repository/command.h"
 #include "backup/repository/kind.h"
 #include "base/buffer.h"
+#include "base/clock.h"
 
 enum status {
     STATUS_DONE = 0,
@@ -166,6 +167,56 @@ static void exec_put_free(struct repository_put *base)
     free(put);
 }
 
+/* ---- overlapping puts ---- */
+
+/* Signals its start with a newline, and lets the command wait a second for the end of its input. */
+#define HELD_SCRIPT "held() { %s \"$@\"\n}; echo; { printf first; sleep 1; } | held"
+
+enum { HEAD_START_MS = 200 };
+
+struct rival {
+    struct repository *repository;
+    const char *name;
+    bool has_run;
+    enum repository_err err;
+};
+
+/* The first command runs on meanwhile, so it releases any lock that the second one waits for. */
+static bool on_held(void *owner, struct slice bytes)
+{
+    (void)bytes;
+    struct rival *rival = owner;
+    if (rival->has_run)
+        return true;
+    rival->has_run = true;
+    clock_sleep_ms(HEAD_START_MS);
+    rival->err = repository_put(rival->repository, rival->name, REPOSITORY_IF_ABSENT,
+                                slice_of_text("second"));
+    return true;
+}
+
+static void exec_put_overlapping(struct repository *repository, const char *name,
+                                 enum repository_err ret_errs[2])
+{
+    struct exec_repository *r = (struct exec_repository *)repository;
+    struct rival rival = { .repository = repository, .name = name };
+    char script[sizeof r->command + sizeof HELD_SCRIPT], stderr_line[COMMAND_STDERR_BYTES];
+    snprintf(script, sizeof script, HELD_SCRIPT, r->command);
+    const struct command command = { .text = script,
+                                     .arguments = (const char *const[]){ "create", name, NULL },
+                                     .input_fd = -1,
+                                     .output = on_held,
+                                     .owner = &rival,
+                                     .is_cancelled = &repository->is_cancelled };
+    int status = command_run(&command, stderr_line);
+    const struct error why = repository->error;
+    ret_errs[0] = status == STATUS_DONE ? REPOSITORY_OK
+                                        : status_report(r, status, "create", name, stderr_line);
+    ret_errs[1] = rival.has_run ? rival.err : REPOSITORY_E_IO;
+    if (ret_errs[0] == REPOSITORY_E_EXISTS && rival.err != REPOSITORY_OK)
+        repository->error = why;
+}
+
 /* ---- get ---- */
 
 struct part {
@@ -292,6 +343,7 @@ const struct repository_kind repository_exec_kind = {
     .put_write = exec_put_write,
     .put_commit = exec_put_commit,
     .put_free = exec_put_free,
+    .put_overlapping = exec_put_overlapping,
     .get = exec_get,
     .list = exec_list,
     .remove = exec_remove,

@@ -131,9 +131,9 @@ void repository_put_abort(struct repository_put *put); /* accepts NULL */
 
 /* Tests whether REPOSITORY_IF_ABSENT is atomic, with two puts of a name that must be new. The first
  * is held open while the second runs, which exposes a store that evaluates the condition before it
- * has received the body. Takes a few seconds at most, unless the store hangs. Sets the result of
- * each put; repository_error describes one that has failed with anything but REPOSITORY_E_EXISTS.
- */
+ * has received the body. They store the texts "first" and "second". Takes a few seconds at most,
+ * unless the store hangs. Sets the result of each put; repository_error describes one that has
+ * failed with anything but REPOSITORY_E_EXISTS. */
 void repository_put_overlapping(struct repository *repository, const char *name,
                                 enum repository_err ret_errs[2]);
 
