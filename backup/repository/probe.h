@@ -1,11 +1,16 @@
-/* probe.h: checks that a repository provides the required guarantees, before a backup depends on
- * it.
+/* probe.h: tests a repository against the contract in repository.h.
  *
- * Some servers accept a conditional write but ignore the condition. Two members would then
- * overwrite each other's files, which would go unnoticed until a restore.
+ * Some servers ignore the condition of a write, or evaluate it before they store the object, so
+ * that two writers of one name both succeed. Such a repository is *faulty*. It can hold backups,
+ * but cannot decide between two candidates for a witness's vote or a timeline record.
+ *
+ * A race may go unnoticed, so a pass says less than a fault, and never overrules one. A fault is
+ * recorded in the repository, where every member and tool finds it, and only the operator removes
+ * that record. It is not signed, since whoever can forge it can also obstruct what it forbids.
  *
  * Thread:   that of the repository handle; blocking.
- * Errors:   an enum, with a message in `error`. */
+ * Bounds:   a few requests. A probe leaves one small object if it may not remove it.
+ * Errors:   `error` explains every verdict but PROBE_PASSED. */
 #ifndef BACKUP_REPOSITORY_PROBE_H
 #define BACKUP_REPOSITORY_PROBE_H
 
@@ -13,8 +18,33 @@
 #include "base/assert.h"
 #include "base/error.h"
 
-/* Writes, reads, lists and removes a small object. The object remains if removal is not
- * permitted. */
-enum repository_err probe_run(struct repository *repository, struct error *error) MUST_USE;
+/* This sorts after the clusters' directories, so a listing of those can end here. */
+#define PROBE_DIR        "probe/"
+#define PROBE_FAULT_NAME PROBE_DIR "faulty"
+
+enum probe_verdict {
+    PROBE_UNKNOWN, /* a request has failed, or its result was wrong in some other way */
+    PROBE_PASSED,
+    PROBE_FAULTY, /* two conditional writes of one name have succeeded, now or earlier */
+};
+
+/* Makes the name of a probe's object unique, and tells its age. */
+struct probe_id {
+    uint64_t wall_ms;
+    uint64_t random;
+};
+
+struct probe_id probe_id_new(void); /* for tools; a node has struct io */
+
+/* Unless a fault is on record, overlaps two conditional writes, and then reads, lists and removes
+ * the object. */
+enum probe_verdict probe_run(struct repository *r, struct probe_id id, struct error *error)
+    MUST_USE;
+
+/* Only looks for the record of a fault, with one read. Passes if there is none. */
+enum probe_verdict probe_recall(struct repository *r, struct error *error) MUST_USE;
+
+/* Removes what probes have left until a few days ago, unless it is locked. */
+bool probe_prune(struct repository *r, uint64_t wall_ms, struct error *error) MUST_USE;
 
 #endif

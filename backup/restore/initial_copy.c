@@ -2,11 +2,14 @@
 
 #include <inttypes.h>
 
+#include "backup/format/heartbeat.h"
+#include "backup/repository/probe.h"
 #include "backup/restore/directory.h"
 #include "backup/restore/fallback.h"
 #include "backup/restore/trust.h"
 #include "backup/restore/worker_pool.h"
 #include "rpc/loop/loop.h"
+#include "state/members/membership.h"
 
 enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the node needs later */
 
@@ -121,6 +124,22 @@ static bool base_check(struct copy *s, struct lineage_pos *ret_base)
                      s->catalog.timeline.id.name);
 }
 
+/* A member that has lost its disk starts as a standby too, and has to get back to its cluster. */
+static bool fault_check(struct copy *s)
+{
+    const struct membership_urls *own = s->options->own_peer;
+    struct heartbeat heartbeat;
+    struct error fault;
+    if (!own || probe_recall(s->handles[0], &fault) != PROBE_FAULTY)
+        return true;
+    if (!heartbeat_find(s->handles[0], &s->catalog.timeline.id, &heartbeat, s->error))
+        return false;
+    for (size_t i = 0; i < own->count; i++)
+        if (heartbeat_has_member_at(&heartbeat, own->urls[i]))
+            return true;
+    return error_set(s->error, "cannot add a standby: %s", fault.message);
+}
+
 bool initial_copy_has_no_source(const struct initial_copy_options *options)
 {
     struct error ignored;
@@ -136,7 +155,7 @@ bool initial_copy_standby(const struct initial_copy_options *options, struct lin
     struct copy s = { .options = options, .error = error };
     *ret_can_retry = false;
     bool is_begun = repository_begin(&s);
-    bool ok = is_begun && catalog_begin(&s);
+    bool ok = is_begun && catalog_begin(&s) && fault_check(&s);
     *ret_can_retry = is_begun && !ok && !s.catalog.is_ambiguous;
     ok = ok && trust_check(s.handles[0], error);
     if (ok) {

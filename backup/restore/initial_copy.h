@@ -8,6 +8,7 @@
 #include "backup/restore/recovery_target.h"
 #include "base/error.h"
 
+struct membership_urls;
 struct operator_keys;
 
 struct initial_copy_options {
@@ -18,14 +19,15 @@ struct initial_copy_options {
     const char *encryption_key; /* of the data directory, as for operator_keys_read; "": none */
     const struct operator_keys *operator_keys; /* as in directory.h */
     struct lineage_pos replaces; /* the copy must be later than this; zero: an initial copy */
+    const struct membership_urls *own_peer; /* of a blank node; NULL: it is not a new standby */
 };
 
 /* Returns the base backup that initial_copy_standby would copy. Without a readable timeline record,
  * its lineage is zero, so it replaces nothing. */
 struct lineage_pos initial_copy_newest_base(const struct catalog *c);
 
-/* Copies the newest base backup. Sets *ret_can_retry if there is none yet, or if the repository is
- * unreachable. */
+/* Copies the newest base backup. Sets *ret_can_retry if there is none yet, if the repository is
+ * unreachable, or if it is faulty (probe.h) and this would be a new standby. */
 bool initial_copy_standby(const struct initial_copy_options *options, struct lineage_pos *ret_made,
                           bool *ret_can_retry, struct error *error) MUST_USE;
 

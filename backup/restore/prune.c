@@ -7,6 +7,7 @@
 #include "backup/format/meta.h"
 #include "backup/format/series.h"
 #include "backup/format/timelines.h"
+#include "backup/repository/probe.h"
 #include "backup/restore/expired_log.h"
 #include "backup/restore/timestamps.h"
 #include "backup/restore/verify.h"
@@ -595,6 +596,7 @@ static bool run_finish(struct prune *p)
     const struct catalog *c = p->catalog;
     struct meta run = { META_PRUNED, 2, .values = { p->options->now_ms, p->rules.window_ms } };
     if (!heartbeats_prune(c->repository, &c->timeline.id, p->error) ||
+        !probe_prune(c->repository, p->options->now_ms, p->error) ||
         !series_prune(p, META_SCRUBBED, meta_prune, &(struct meta){ .key = META_SCRUBBED }) ||
         !series_prune(p, META_PRUNED, meta_prune, &run) || !policy_save(p, REPOSITORY_OK))
         return false;

@@ -313,6 +313,17 @@ groups:
           summary: "the leader cannot check whether a standby has been promoted"
           runbook: docs/runbook.md#holdfastfencecheckfailing
 
+      - alert: HoldfastRepositoryFaulty
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_archive_faulty_repositories{job!=""} + holdfast_witness_faulty{job!=""}
+          ) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "a repository's conditional writes are not atomic: it is not safe for a witness, standbys or the lease"
+          runbook: docs/runbook.md#holdfastrepositoryfaulty
+
       - alert: HoldfastOperationPending
         expr: |
           max by (cluster, job, namespace) (

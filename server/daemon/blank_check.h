@@ -21,6 +21,7 @@ struct blank_check {
     struct repository_job job;
     uint64_t cluster_id;
     const struct initial_cluster *initial; /* borrowed and constant, so the job may read it */
+    bool has_lease;                        /* --backup-lease */
     uint64_t warn_ms;                      /* when to report again that it is still waiting */
     int64_t restored_revision; /* 0: the node is not a restored one that has yet to form */
     struct raft_pos restored;
@@ -33,7 +34,7 @@ struct blank_check {
 };
 
 void blank_check_open(struct blank_check *c, struct node *node,
-                      const struct initial_cluster *initial,
+                      const struct initial_cluster *initial, bool has_lease,
                       const struct repository_job_options *options);
 
 extern const struct component_ops blank_check_component;

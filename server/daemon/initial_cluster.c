@@ -29,8 +29,8 @@ static enum exit_code cluster_error(enum membership_err err, const struct error 
     return EXIT_CODE_USAGE;
 }
 
-static enum exit_code read_alone(struct initial_cluster *c, const struct options *o,
-                                 struct error *error)
+enum exit_code initial_cluster_read_alone(struct membership *alone, const struct options *o,
+                                          struct error *error)
 {
     struct error cause = { 0 };
     struct buffer list = buffer_growable(BUFFER_UNCAPPED);
@@ -40,7 +40,7 @@ static enum exit_code read_alone(struct initial_cluster *c, const struct options
         url += size + (url[size] == ',');
     }
     enum membership_err err = membership_parse_initial(
-        &c->alone, list.size > 0 ? (const char *)list.data : "", "provisional", &cause);
+        alone, list.size > 0 ? (const char *)list.data : "", "provisional", &cause);
     buffer_done(&list);
     return cluster_error(err, &cause, error);
 }
@@ -122,7 +122,7 @@ enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daem
         code = EXIT_CODE_OK;
     }
     if (code == EXIT_CODE_OK)
-        code = read_alone(c, o, error);
+        code = initial_cluster_read_alone(&c->alone, o, error);
     if (code != EXIT_CODE_OK)
         return code;
     c->address_ids[0] =

@@ -34,4 +34,8 @@ void initial_cluster_done(struct initial_cluster *c);
 enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daemon_options *options,
                                     struct error *error) MUST_USE;
 
+/* Reads only `alone`, into an initialised membership. */
+enum exit_code initial_cluster_read_alone(struct membership *alone, const struct options *o,
+                                          struct error *error) MUST_USE;
+
 #endif

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/discovery_service.h"
+#include "server/daemon/initial_cluster.h"
 #include "server/daemon/listeners.h"
 #include "server/daemon/old_data.h"
 #include "server/daemon/signal_exit.h"
@@ -147,9 +148,16 @@ static bool standby_step(struct startup *s, const void *bootstrap, bool *ret_can
 static bool standby_prepare(struct startup *s, const struct initial_copy_options *bootstrap,
                             struct error *error)
 {
-    const struct start_step step = { standby_step, bootstrap,
+    struct initial_copy_options copy = *bootstrap;
+    const struct start_step step = { standby_step, &copy,
                                      "there is nothing to follow yet; waiting" };
-    return step_retry(s, &step, error);
+    struct membership alone;
+    membership_init(&alone);
+    if (initial_cluster_read_alone(&alone, s->flags, error) == EXIT_CODE_OK) /* or it fails later */
+        copy.own_peer = &alone.members[0].peer;
+    bool ok = step_retry(s, &step, error);
+    membership_done(&alone);
+    return ok;
 }
 
 /* Creates the initial data of a standby (a copy of its source cluster) or of a fork (the state at

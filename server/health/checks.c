@@ -442,6 +442,31 @@ static void check_backups(const struct check *c)
         check_archive(c, leader->backup);
 }
 
+/* Follows the check of the standbys, which lists them. */
+static void check_repositories(const struct check *c)
+{
+    static const char fix[] =
+        "Upgrade the object store, or use another (runbook: HoldfastRepositoryFaulty).";
+    const struct health *h = c->health;
+    const Holdfastpb__MemberStatsResponse *leader = h->leader ? h->leader->report : NULL;
+    bool has_lease = false;
+    for (const struct health_member *m = h->members; m < h->members + h->count; m++)
+        has_lease |= health_is_set(m, "holdfast_archive_lease_enabled");
+    if (health_statistic(leader, "holdfast_witness_faulty"))
+        health_note(c, HEALTH_FAILED, fix,
+                    "the witness's repository is not safe: its conditional writes are not atomic");
+    if (health_statistic(leader, "holdfast_archive_fence_faulty") &&
+        (has_lease || h->standby_count > 0))
+        health_note(c, HEALTH_FAILED, fix,
+                    "the repository's conditional writes are not atomic, which %s: two clusters "
+                    "could accept writes",
+                    has_lease ? "backup-lease relies on" : "the standbys rely on");
+    else if (health_statistic(leader, "holdfast_archive_faulty_repositories"))
+        health_note(c, HEALTH_WARNING, fix,
+                    "a repository's conditional writes are not atomic: it takes backups, but is "
+                    "not safe for standbys, backup-lease or a witness");
+}
+
 /* ---- security ---- */
 
 /* Such a member may have no data yet, or be about to enable authentication. */
@@ -530,6 +555,7 @@ void health_run_checks(struct check *c)
         { "certificates", health_check_certificates, true },
         { "backups", check_backups, true },
         { "standbys", health_check_standbys, false },
+        { "repositories", check_repositories, false },
         { "security", check_security, true },
     };
     for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {

@@ -188,7 +188,7 @@ struct health {
     char summary[HEALTH_TEXT_BYTES]; /* the sentences that follow the headline */
 
     /* Each check yields either one HEALTH_OK finding, or one or more others. The checks of
-     * pending operations and of standbys yield nothing if there are none. */
+     * pending operations, standbys and faulty repositories yield nothing if there are none. */
     enum health_status status; /* the worst of them */
     struct health_finding findings[HEALTH_FINDINGS_MAX];
     size_t finding_count;

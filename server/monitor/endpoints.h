@@ -16,6 +16,7 @@
 
 struct archives;
 struct log_sender;
+struct prober;
 struct standby;
 struct history;
 struct loop_counters;
@@ -42,6 +43,7 @@ struct monitor {
     struct probes probes;
     enum console_mode console;
     bool has_gateway;
+    bool has_lease;      /* --backup-lease */
     bool joins_as_spare; /* if it is not a member yet */
     struct services *services;
     struct api *api;                  /* of these services */
@@ -54,6 +56,7 @@ struct monitor {
     const struct tls *tls_members;
     struct monitor_setting settings[MONITOR_SETTINGS];
     struct archives *archive;       /* NULL: none */
+    const struct prober *prober;    /* may be NULL */
     struct log_sender *log_sender;  /* NULL: none */
     const struct standby *standby;  /* NULL: this is a member */
     const int64_t *disk_free_bytes; /* NULL: not measured; negative: unknown */

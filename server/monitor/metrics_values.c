@@ -1,6 +1,7 @@
 #include "server/monitor/metrics_values.h"
 
 #include "base/log.h"
+#include "server/archiver/prober.h"
 #include "server/cluster/blank.h"
 #include "server/cluster/forming.h"
 #include "server/cluster/measure.h"
@@ -82,6 +83,16 @@ static void read_witness(struct metrics_values *v, const struct node *node)
     v->witness = status.counters;
 }
 
+static void read_faults(struct metrics_values *v, const struct prober *prober)
+{
+    if (!prober)
+        return;
+    for (size_t i = 0; i < ARCHIVES_MAX; i++)
+        v->faulty_archives += prober->targets[i].verdict == PROBE_FAULTY;
+    v->is_first_archive_faulty = prober->targets[0].verdict == PROBE_FAULTY;
+    v->witness_faulty = prober->targets[PROBER_WITNESS].verdict == PROBE_FAULTY;
+}
+
 static void read_archive(struct metrics_values *v, const struct archives *archive)
 {
     if (!archive)
@@ -149,6 +160,7 @@ void metrics_values_read(const struct monitor *p, struct metrics_values *v)
         .health_passed = p->probes.health_passed,
         .health_failed = p->probes.health_failed,
         .started_s = p->started_s,
+        .has_backup_lease = p->has_lease,
         .log_lines_dropped = log_lines_dropped(),
     };
     v->state_differs = node_trust(node) != NODE_TRUSTED;
@@ -165,6 +177,7 @@ void metrics_values_read(const struct monitor *p, struct metrics_values *v)
         v->disk_free_bytes = *p->disk_free_bytes > 0 ? (uint64_t)*p->disk_free_bytes : 1;
     v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
     read_archive(v, p->archive);
+    read_faults(v, p->prober);
     read_standby(v, p->standby);
     read_orders(v, p, node);
     read_witness(v, node);

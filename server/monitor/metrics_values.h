@@ -81,6 +81,10 @@ struct metrics_values {
     uint64_t is_promotion_pending, is_switchover_pending, is_unfence_pending;
     uint64_t timeline_in_doubt;
     struct log_sender_counters log_sender;
+    uint64_t faulty_archives;
+    uint64_t is_first_archive_faulty;
+    uint64_t has_backup_lease;
+    uint64_t witness_faulty;
     uint64_t witness_wanted;
     uint64_t witness_usable;
     uint64_t witness_probe_pending;

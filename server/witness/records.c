@@ -6,6 +6,7 @@
 
 #include "backup/format/keys.h"
 #include "backup/format/object.h"
+#include "backup/repository/probe.h"
 
 enum {
     NAME_BYTES = 64,
@@ -198,24 +199,19 @@ static bool newest_load(struct repository *r, struct witness_record *newest, str
 
 /* ---- operations ---- */
 
-/* A server that ignores the condition would let both sites win. The object is not a record, so that
- * a late put cannot recreate one. */
-static bool writes_check(struct repository *r, uint64_t witness, struct error *error)
+/* A repository checks permission before it finds that the object exists. The object is not a
+ * record, so that a late put cannot recreate one. */
+static bool permission_check(struct repository *r, uint64_t witness, struct error *error)
 {
-    for (int i = 0; i < 2; i++) {
-        enum repository_err err = repository_put(r, name_in(witness, "probe").text,
-                                                 REPOSITORY_IF_ABSENT, slice_of_text("probe"));
-        if (err != REPOSITORY_OK)
-            return err == REPOSITORY_E_EXISTS || repository_failed(r, error);
-    }
-    return error_set(error, "the repository ignores conditional writes (If-None-Match), so it "
-                            "cannot be a witness; use another server, or upgrade it");
+    enum repository_err err = repository_put(r, name_in(witness, "probe").text,
+                                             REPOSITORY_IF_ABSENT, slice_of_text("probe"));
+    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS || repository_failed(r, error);
 }
 
 bool witness_records_create(struct repository *r, struct witness_record *newest,
                             struct error *error)
 {
-    return writes_check(r, newest->witness, error) &&
+    return probe_recall(r, error) == PROBE_PASSED &&
            record_put(r, (struct witness_record){ 0 }, newest, error) == REPOSITORY_OK;
 }
 
@@ -229,7 +225,7 @@ bool witness_records_probe(struct repository *r, struct witness_record *newest, 
                          "%s can be neither stored nor read, so the witness cannot vote until "
                          "the leader has replaced it",
                          name_of(newest->witness, newest->number + 1).text);
-    return writes_check(r, newest->witness, error);
+    return permission_check(r, newest->witness, error);
 }
 
 bool witness_records_repeat(struct repository *r, struct witness_record *newest,

@@ -30,7 +30,7 @@ struct witness_record {
 bool witness_record_unpack(const struct backup_keys *keys, struct slice bytes,
                            struct witness_record *ret_record, struct error *error) MUST_USE;
 
-/* Checks that the repository supports conditional writes, and stores record 0. */
+/* Stores record 0, unless the repository is known to be faulty (backup/repository/probe.h). */
 bool witness_records_create(struct repository *r, struct witness_record *newest,
                             struct error *error) MUST_USE;
 

@@ -24,6 +24,8 @@ enum {
 struct witness {
     struct node *node;
     struct repository_job job;
+    struct prober_target *probed;
+    bool awaits_pass; /* of that probe, in order to create a witness */
     uint32_t election_timeout_ms;
     bool is_voting;              /* the job carries out `ask` */
     bool is_cancelled;           /* the job has run out of time */
@@ -191,7 +193,7 @@ static void vote_done(struct repository_job *job, bool ok)
 
 /* ---- probing ---- */
 
-static bool probe_run(struct repository_job *job)
+static bool check_run(struct repository_job *job)
 {
     return witness_records_probe(job->repository, &witness_of(job)->newest, &job->error);
 }
@@ -234,7 +236,7 @@ static void probe_if_due(struct witness *w, uint64_t now_ms)
     bool is_calm = status.is_usable && !status.is_in_use;
     uint64_t due_ms = w->ended_ms + (is_calm ? PROBE_INTERVAL_MS : RETRY_MS);
     if (now_ms >= due_ms || w->newest.witness != status.id || node_witness_wants_check(w->node))
-        job_begin(w, status.id, probe_run, probe_done);
+        job_begin(w, status.id, check_run, probe_done);
     else
         io_wake_at(w->job.options.io, due_ms);
 }
@@ -304,12 +306,18 @@ static void change_begin(struct witness *w, enum member_change_type type, uint64
     changes_submit(w, 1);
 }
 
+/* A faulty witness is used until it can be removed, since a site that runs alone may need it. */
+static bool must_remove(const struct witness *w, uint64_t id)
+{
+    return w->spoiled_id == id || (w->probed->verdict == PROBE_FAULTY && w->newest.witness == id);
+}
+
 /* The witness is still wanted afterwards, so replace_if_due adds another. The removal needs a
  * majority of the members, so no vote of the old one matters afterwards. A cluster that is fenced
  * or suspended may itself be the copy. */
 static void remove_if_spoiled(struct witness *w, uint64_t id, uint64_t now_ms)
 {
-    if (w->spoiled_id != id || w->is_changing || !node_leads(w->node) || now_ms < w->replace_ms ||
+    if (!must_remove(w, id) || w->is_changing || !node_leads(w->node) || now_ms < w->replace_ms ||
         node_witness_status(w->node).half || node_is_fenced(w->node) || node_suspension(w->node))
         return;
     w->retired = w->newest;
@@ -397,7 +405,28 @@ static void create_done(struct repository_job *job, bool ok)
         node_witness_offer_new(w->node, ok ? w->newest.witness : 0);
 }
 
-/* Each attempt has a new ID, because an earlier one may have been added and removed since. */
+/* The repository has to pass a probe first, unless a recovery or a membership change would have to
+ * wait for that. Each attempt has a new ID, because an earlier one may have been added and removed
+ * since. */
+static void create_begin(struct witness *w, const struct membership *m, uint64_t now_ms)
+{
+    struct io *io = w->job.options.io;
+    struct prober_target *t = w->probed;
+    bool is_urgent = m->former_witness != 0 || node_witness_wants_new(w->node) ||
+                     node_witness_may_add_early(w->node);
+    w->awaits_pass =
+        t->verdict == PROBE_FAULTY || (t->verdict == PROBE_UNKNOWN && w->address_ids && !is_urgent);
+    if (!w->awaits_pass) {
+        job_begin(w, io->ops->random(io) | 1, create_run, create_done);
+        return;
+    }
+    prober_hurry(t);
+    node_witness_report(w->node, 0, now_ms, &(struct raft_witness_vote){ 0 },
+                        error_is_set(&t->why) ? t->why.message
+                                              : "the test of its repository has not finished");
+    node_witness_offer_new(w->node, 0);
+}
+
 static void replace_if_due(struct witness *w, const struct membership *m, uint64_t now_ms)
 {
     struct io *io = w->job.options.io;
@@ -408,6 +437,10 @@ static void replace_if_due(struct witness *w, const struct membership *m, uint64
                        (node_witness_may_replace(w->node) || node_witness_may_add_early(w->node));
     if (w->is_changing || (!has_former && !must_create))
         return;
+    if (w->awaits_pass && w->probed->verdict == PROBE_PASSED) {
+        w->awaits_pass = false;
+        w->replace_ms = 0;
+    }
     if (now_ms < w->replace_ms) {
         io_wake_at(io, w->replace_ms);
         return;
@@ -418,7 +451,7 @@ static void replace_if_due(struct witness *w, const struct membership *m, uint64
     else if (must_close)
         job_begin(w, m->former_witness, close_run, close_done);
     else if (must_create)
-        job_begin(w, io->ops->random(io) | 1, create_run, create_done);
+        create_begin(w, m, now_ms);
     else
         change_begin(w, MEMBER_FORGET_WITNESS, m->former_witness);
 }
@@ -528,7 +561,8 @@ static void witness_turn_end(void *self)
 }
 
 struct witness *witness_open(struct node *node, const struct repository_job_options *repository,
-                             uint32_t election_timeout_ms, const uint64_t *address_ids)
+                             struct prober_target *probed, uint32_t election_timeout_ms,
+                             const uint64_t *address_ids)
 {
     struct witness *w = calloc(1, sizeof *w);
     if (!w)
@@ -538,6 +572,7 @@ struct witness *witness_open(struct node *node, const struct repository_job_opti
     if (!options.url)
         options.open = open_without_flag;
     w->node = node;
+    w->probed = probed;
     w->address_ids = options.url ? address_ids : NULL;
     w->election_timeout_ms = election_timeout_ms;
     repository_job_init(&w->job, &options);

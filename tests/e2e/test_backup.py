@@ -287,7 +287,7 @@ def test_the_log_before_a_damaged_segment_is_restorable(saved, backup):
 
 
 def lasting_files(backup):
-    return sorted(path for path in backup.root.rglob("*") if not {"heartbeats", ".unfinished"} & {*path.parts})
+    return sorted(path for path in backup.root.rglob("*") if not {"heartbeats", "probe", ".unfinished"} & {*path.parts})
 
 
 def test_restore_points_and_pruning(saved, backup):

@@ -114,13 +114,13 @@ def test_a_standby_from_healthy_to_retired(tmp_path):
 
 def test_a_standby_that_cannot_write_to_the_repository_is_not_ready(tmp_path):
     url = f"file://{tmp_path}"
+    blocker = tmp_path / "probe"
+    blocker.touch()  # permissions would not stop root
     with Cluster(1, [*FAST, f"--backup-repository={url}"]) as cluster:
         wait_archived(cluster.start())
         with standbys_of(cluster.nodes[0].peer_url, url) as group:
             standby, = group.nodes
             standby.flags.append("--standby-check-interval=1s")
-            blocker = tmp_path / "probe"
-            blocker.touch()  # permissions would not stop root
             wait_replicating(group.start())
             shows(cluster.endpoints, ["doctor"], "warning +standbys .* cannot be promoted: it cannot write",
                   "the region +no ", "a member +no ", "all disks +untested +up to")

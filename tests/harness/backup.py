@@ -100,12 +100,12 @@ def supersede(node, root):
 
 
 def copy_archive(source, target, *ignored):
-    """Copies files of a repository whose leader may be replacing its heartbeat."""
+    """Copies files of a repository whose leader may be replacing its heartbeat, or probing it."""
     def copy(*paths):
         with contextlib.suppress(FileNotFoundError):
             shutil.copy2(*paths)
     return shutil.copytree(source, target, dirs_exist_ok=True, copy_function=copy,
-                           ignore=shutil.ignore_patterns(".*", *ignored))
+                           ignore=shutil.ignore_patterns(".*", "probe", *ignored))
 
 
 def fill(node, prefix, count):

@@ -20,6 +20,7 @@ class Bucket(http.server.ThreadingHTTPServer):
         self.lock = threading.Lock()
         self.request_s = self.page_s = 0  # the latency of a request, and that of a listing
         self.cold = set()  # names that are listed but cannot be read, as in Glacier
+        self.is_racy = False  # a condition is evaluated when the headers arrive, and not when the object is stored
         self.uploads = []
         self.load({})
 
@@ -34,6 +35,11 @@ class Bucket(http.server.ThreadingHTTPServer):
     def load(self, objects):
         with self.lock:
             self.objects, self.names, self.requests = dict(objects), sorted(objects), []
+
+    def remove(self, name):
+        with self.lock:
+            del self.objects[name]
+            self.names.remove(name)
 
     def find(self, text):
         with self.lock:
@@ -90,7 +96,7 @@ class Bucket(http.server.ThreadingHTTPServer):
 
     def respond(self, method, url, headers, body):
         query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
-        name = urllib.parse.unquote(url.path).partition("/bucket/")[2]
+        name = name_of(url)
         with self.lock:
             self.requests.append(f"{method} {name or query}")
             if "list-type" in query:
@@ -98,6 +104,10 @@ class Bucket(http.server.ThreadingHTTPServer):
             if method == "DELETE":
                 return failure(403, "AccessDenied")
             return self.read(name, headers) if method in ("GET", "HEAD") else self.write(name, query, headers, body)
+
+
+def name_of(url):
+    return urllib.parse.unquote(url.path).partition("/bucket/")[2]
 
 
 def success(xml=""):
@@ -124,6 +134,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def serve(self):
         bucket, url = self.server, urllib.parse.urlsplit(self.path)
         size = int(self.headers.get("Content-Length", 0))
+        if bucket.is_racy and name_of(url) not in bucket.objects:
+            del self.headers["If-None-Match"]
         if len(body := self.rfile.read(size)) < size:
             raise ConnectionError
         status, content, headers = bucket.respond(self.command, url, self.headers, body)

@@ -86,6 +86,7 @@ struct handle {
 
 struct handle_put {
     struct repository_put put;
+    bool was_absent; /* when it began */
     uint8_t *bytes;
     size_t size;
 };
@@ -279,6 +280,7 @@ static enum repository_err kind_put_begin(struct repository *r, const char *name
         return unavailable(r);
     struct handle_put *p = calloc(1, sizeof *p);
     ASSERT(p != NULL);
+    p->was_absent = !object_find(fake_repository_of(r), name);
     *ret_put = &p->put;
     return REPOSITORY_OK;
 }
@@ -339,6 +341,8 @@ static enum repository_err kind_put_commit(struct repository_put *put)
                                put->name);
     if (host && host->has_late_puts)
         return put_delay(p, host);
+    if (v->traits.is_racy && p->was_absent && object_find(v, put->name))
+        fake_repository_remove(v, put->name);
     const struct object *existing = object_find(v, put->name);
     v->races += existing && existing->writer != host;
     if (existing || fault == FAKE_REPOSITORY_TAKEN)

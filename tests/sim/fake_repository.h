@@ -33,6 +33,7 @@ struct fake_repository_traits {
     uint32_t request_us;  /* the latency for hosts; a page of a listing takes five times as long */
     size_t bundle_fanout; /* as in daemon_options */
     bool members_may_remove;
+    bool is_racy;          /* a put evaluates its condition when it begins */
     uint64_t requests_max; /* more in one job or restore fail the run; 0: not checked */
 };
 

@@ -38,6 +38,7 @@ struct fake_witness {
     struct sim *sim;
     struct prng rng;
     bool has_faults;
+    bool is_racy;
     uint64_t delay_us;     /* of the running job */
     uint64_t next_late_us; /* fake_witness_delay_next_put; 0: none */
     uint64_t requests;
@@ -60,6 +61,7 @@ struct handle {
 struct handle_put {
     struct repository_put put;
     enum repository_mode mode;
+    bool was_absent; /* when it began */
     struct object object;
 };
 
@@ -183,6 +185,7 @@ static enum repository_err kind_put_begin(struct repository *r, const char *name
     struct handle_put *p = calloc(1, sizeof *p);
     ASSERT(p);
     p->mode = mode;
+    p->was_absent = !object_find(((struct handle *)r)->witness, name);
     snprintf(p->object.name, sizeof p->object.name, "%s", name);
     p->object.known_to = (uint64_t)1 << ((struct handle *)r)->host->index;
     *ret_put = &p->put;
@@ -202,7 +205,8 @@ static enum repository_err kind_put_commit(struct repository_put *put)
 {
     const struct handle *h = (struct handle *)put->repository;
     struct fake_witness *w = h->witness;
-    const struct object *object = &((struct handle_put *)put)->object;
+    const struct handle_put *p = (struct handle_put *)put;
+    const struct object *object = &p->object;
     if (!arrives(h))
         return unavailable(put->repository);
     if (is_record(object) && (w->next_late_us > 0 || happens(w))) {
@@ -211,7 +215,7 @@ static enum repository_err kind_put_commit(struct repository_put *put)
         return unavailable(put->repository);
     }
     bool is_stored = object_store(w, object);
-    if (((struct handle_put *)put)->mode == REPOSITORY_REPLACE) {
+    if (p->mode == REPOSITORY_REPLACE || (w->is_racy && p->was_absent)) {
         *object_find(w, object->name) = *object;
         return happens(w) ? unavailable(put->repository) : REPOSITORY_OK;
     }
@@ -266,6 +270,11 @@ static enum repository_err kind_list(struct repository *r, const char *prefix, c
     return REPOSITORY_OK;
 }
 
+static enum repository_err kind_remove(struct repository *r, const char *name)
+{
+    return repository_fail(r, REPOSITORY_E_DENIED, "%s: members may not remove files", name);
+}
+
 static const struct repository_kind fake_witness_kind = {
     .scheme = FAKE_WITNESS_URL,
     .syntax = FAKE_WITNESS_URL,
@@ -276,6 +285,7 @@ static const struct repository_kind fake_witness_kind = {
     .put_free = kind_put_free,
     .get = kind_get,
     .list = kind_list,
+    .remove = kind_remove,
 };
 
 enum repository_err fake_witness_open_any(struct repository **ret_repository, const char *url,
@@ -327,6 +337,11 @@ void fake_witness_set_faults(struct fake_witness *w, bool are_enabled)
 {
     if (w)
         w->has_faults = are_enabled;
+}
+
+void fake_witness_set_racy(struct fake_witness *w, bool is_racy)
+{
+    w->is_racy = is_racy;
 }
 
 void fake_witness_delay_next_put(struct fake_witness *w, uint64_t by_ms)

@@ -26,6 +26,9 @@ uint64_t fake_witness_delay_take(struct fake_witness *w);
 
 void fake_witness_set_faults(struct fake_witness *w, bool are_enabled);
 
+/* From now on, a put evaluates its condition when it begins, or again when it is committed. */
+void fake_witness_set_racy(struct fake_witness *w, bool is_racy);
+
 /* Makes the next put of a record fail, and take effect after this long. */
 void fake_witness_delay_next_put(struct fake_witness *w, uint64_t by_ms);
 

@@ -3,6 +3,7 @@
 #include "rpc/loop/loop.h"
 #include "server/archiver/archives.h"
 #include "server/archiver/internal.h"
+#include "server/archiver/prober.h"
 #include "server/cluster/change.h"
 #include "server/cluster/transfer.h"
 #include "state/members/epoch.h"
@@ -614,6 +615,33 @@ static void test_verification_keeps_failing(struct scenario_run *s)
                     repairs);
 }
 
+static void expect_verdict(struct scenario_run *s, enum probe_verdict verdict)
+{
+    enum { RECALLED_MS = 65000 };
+    scenario_advance(s, RECALLED_MS);
+    const struct sim_host *leader = scenario_host(s, scenario_leader(s));
+    if (scenario_has_failed(s))
+        return;
+    enum probe_verdict found = daemon_monitor(leader->daemon)->prober->targets[0].verdict;
+    scenario_expect(s, found == verdict, "the leader's verdict is %d, not %d", found, verdict);
+}
+
+static void test_racy(struct scenario_run *s)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    fake_repository_traits_set(repository, (struct fake_repository_traits){ .is_racy = true });
+    uint32_t leader = begin(s);
+    expect_verdict(s, PROBE_FAULTY);
+    fake_repository_traits_set(repository, (struct fake_repository_traits){ .is_racy = false });
+    scenario_isolate(s, leader);
+    scenario_leader_except(s, leader);
+    scenario_heal(s);
+    expect_verdict(s, PROBE_FAULTY);
+    if (!scenario_has_failed(s))
+        fake_repository_remove(repository, PROBE_FAULT_NAME);
+    expect_verdict(s, PROBE_PASSED);
+}
+
 const struct scenario scenarios_of_archiving[] = {
     { "records-expire", "archiving continues after the timeline records have expired",
       test_records_expire, .nodes = 3, .backup = ARCHIVE_ONLY },
@@ -659,5 +687,7 @@ const struct scenario scenarios_of_archiving[] = {
       test_verification_fails, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "verification-keeps-failing", "it waits longer before each further one",
       test_verification_keeps_failing, .nodes = 1, .backup = ARCHIVE_ONLY },
+    { "archive-racy", "a faulty repository takes backups, and stays faulty until it is cleared",
+      test_racy, .nodes = 3, .backup = ARCHIVE_ONLY },
     { 0 },
 };

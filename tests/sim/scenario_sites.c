@@ -2,6 +2,7 @@
  * numbers are one site, and those with odd numbers the other, 20 ms apart. */
 #include <inttypes.h>
 
+#include "backup/repository/probe.h"
 #include "server/cluster/spare.h"
 #include "server/node/inspect.h"
 #include "server/node/replica/state.h"
@@ -381,6 +382,59 @@ static void test_vote_taken(struct scenario_run *s)
     scenario_expect(s, is_closed, "the copy can still use the old witness");
 }
 
+/* No member has a witness for a while, and the leader says why. */
+static void expect_refused(struct scenario_run *s)
+{
+    for (uint32_t ms = 0; ms < LONG_MS && !scenario_has_failed(s); ms += STEP_MS) {
+        fake_witness_want(s->sim->fake_witness);
+        scenario_advance(s, STEP_MS);
+        for (uint32_t i = 0; i < node_count(s); i++)
+            scenario_expect(s, status_of(s, i).id == 0, "a faulty repository has a witness");
+    }
+    scenario_expect(s, strstr(status_of(s, scenario_leader(s)).problem, "conditional"),
+                    "the leader does not say why it has no witness");
+}
+
+static void test_racy_refused(struct scenario_run *s)
+{
+    fake_witness_set_racy(s->sim->fake_witness, true);
+    scenario_start(s);
+    expect_refused(s);
+    fake_witness_set_racy(s->sim->fake_witness, false); /* or the race just does not recur */
+    for (uint32_t i = 0; i < node_count(s); i++)
+        sim_host_cut_power(scenario_host(s, i));
+    scenario_heal(s);
+    expect_refused(s);
+    fake_witness_wipe(s->sim->fake_witness, PROBE_FAULT_NAME);
+    wait_tolerant(s);
+}
+
+static bool has_no_witness(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < node_count(s); i++)
+        if (status_of(s, i).id != 0)
+            return false;
+    return true;
+}
+
+/* The other site finds the fault when it first leads, which is while it runs alone. */
+static void test_racy_retired(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    fake_witness_set_racy(s->sim->fake_witness, true);
+    site_power_off(s, leader);
+    uint32_t survivor = expect_continues(s, leader + 1, SITE_LOST_MS);
+    scenario_advance(s, LONG_MS);
+    expect_value(s, survivor, "before");
+    scenario_expect(s, status_of(s, survivor).id != 0, "a site that runs alone has no witness");
+    site_start(s, leader);
+    scenario_step_until(s, 1000 * STEP_MS, has_no_witness, "the faulty witness was not retired");
+    scenario_heal(s);
+    expect_refused(s);
+    scenario_reconnect(s);
+    scenario_put(s, scenario_leader(s), "key", "after");
+}
+
 /* The survivor cannot be alone with the witness, so the witness is replaced as well. */
 static void test_disk_lost(struct scenario_run *s)
 {
@@ -655,5 +709,9 @@ const struct scenario scenarios_of_sites[] = {
       test_vote_taken, .nodes = 2, .has_witness = true },
     { "witness-taken-4", "the same with two members per site", test_vote_taken, .nodes = 4,
       .has_witness = true },
+    { "witness-racy", "a faulty repository gets no witness until the operator clears it",
+      test_racy_refused, .nodes = 2, .has_witness = true },
+    { "witness-turns-racy", "its witness is retired once both sites are up", test_racy_retired,
+      .nodes = 2, .has_witness = true },
     { 0 },
 };

@@ -177,6 +177,21 @@ tests:
               summary: 'n1 cannot use the witness: losing a site may lose quorum'
               runbook: docs/runbook.md#holdfastwitnessunusable
 
+  - name: the leader finds a repository faulty
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_archive_faulty_repositories{job="kv",instance="n1"}', values: '0x10'}
+      - {series: 'holdfast_witness_faulty{job="kv",instance="n1"}', values: '0x3 1x6'}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: HoldfastRepositoryFaulty}
+      - eval_time: 8m
+        alertname: HoldfastRepositoryFaulty
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv}
+            exp_annotations:
+              summary: "a repository's conditional writes are not atomic: it is not safe for a witness, standbys or the lease"
+              runbook: docs/runbook.md#holdfastrepositoryfaulty
+
   - name: a member has no leader after many elections
     interval: 1m
     input_series:

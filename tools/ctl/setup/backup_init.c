@@ -41,10 +41,14 @@ bool backup_repository_prepare(struct output *o, const char *url, const char *re
     struct repository *repository;
     if (repository_open(&repository, url, error) != REPOSITORY_OK)
         return false;
-    bool ok = probe_run(repository, error) == REPOSITORY_OK && marker_put(repository, error) &&
+    enum probe_verdict verdict = probe_run(repository, probe_id_new(), error);
+    if (verdict == PROBE_FAULTY)
+        fprintf(stderr, "Warning: %s\n", error->message);
+    bool ok = verdict != PROBE_UNKNOWN && marker_put(repository, error) &&
               (remedy == NULL || new_signer_check(repository, remedy, error));
     if (ok && o != NULL) {
-        output_line(o, "The repository passed the read and write test.\n");
+        output_line(o, "The repository passed the read and write test%s.\n",
+                    verdict == PROBE_FAULTY ? ", but only for backups" : "");
         object_lock_print(repository, o);
         output_line(o, "\n");
     }

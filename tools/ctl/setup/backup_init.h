@@ -8,7 +8,7 @@
 
 /* Tests and marks a repository, and reports that unless `o` is NULL. A caller that is about to
  * generate keys passes the `remedy` for a repository that has a signed backup, and otherwise NULL.
- */
+ * A faulty repository (backup/repository/probe.h) is accepted with a warning. */
 bool backup_repository_prepare(struct output *o, const char *url, const char *remedy,
                                struct error *error) MUST_USE;
 

@@ -174,7 +174,7 @@ static bool access_check(struct deployment *d, const char *key, const char *url)
     bool ok = repository_open(&repository, url_for(url, files_path(&d->files, "files/")),
                               d->error) == REPOSITORY_OK;
     if (ok) {
-        ok = probe_run(repository, d->error) == REPOSITORY_OK;
+        ok = probe_run(repository, probe_id_new(), d->error) != PROBE_UNKNOWN;
         repository_close(repository);
     }
     if (ok)
@@ -207,6 +207,56 @@ static bool repository_prepare(struct deployment *d, const char *key, bool needs
     if (strchr(url, '?'))
         ledger_add(&d->ledger, LEDGER_REPOSITORY, access_digest(d, url));
     return !needs_keys || archive_keys_create(d);
+}
+
+/* Records that the location is used for this, and returns whether that is new. */
+static bool use_add(struct deployment *d, const char *url, const char *use)
+{
+    uint64_t location = checksum(slice_of(url, strcspn(url, "?")), 0);
+    const char *digest = str_format("%016" PRIx64, checksum(slice_of_text(use), location));
+    if (url[0] == '\0' || ledger_find(d->ledger.first, LEDGER_REPOSITORY, digest))
+        return false;
+    ledger_add(&d->ledger, LEDGER_REPOSITORY, digest);
+    return true;
+}
+
+/* Only a proven fault is a reason to refuse. The cluster's own probes follow. */
+static bool fault_check(struct deployment *d, const char *url, const char *use)
+{
+    struct repository *repository;
+    struct error why;
+    if (repository_open(&repository, url_for(url, files_path(&d->files, "files/")), &why) !=
+        REPOSITORY_OK)
+        return true;
+    bool is_faulty = probe_run(repository, probe_id_new(), &why) == PROBE_FAULTY;
+    repository_close(repository);
+    return !is_faulty || error_set(d->error, "cannot add %s: %s", use, why.message);
+}
+
+static bool has_lease(const struct description *all)
+{
+    for (const struct machine *m = all->machines; m < all->machines + all->machine_count; m++) {
+        const char *value = description_value(all, m, "backup-lease");
+        if (value[0] != '\0' && !str_equal(value, "false"))
+            return true;
+    }
+    return false;
+}
+
+/* A cluster that already relies on a faulty repository must remain manageable, so only new uses are
+ * refused. Standbys count by their number, which lets a lost machine be replaced. */
+static bool new_uses_check(struct deployment *d)
+{
+    const char *url = repository_of(d);
+    const char *witness = description_value(&d->description, NULL, "witness");
+    const char *use = NULL;
+    for (size_t i = 0; i < description_count(&d->description, ROLE_STANDBY); i++)
+        if (use_add(d, url, str_format("standby %zu", i)))
+            use = "a standby";
+    if (has_lease(&d->description) && use_add(d, url, "backup-lease"))
+        use = "backup-lease";
+    return (!use || fault_check(d, url, use)) &&
+           (!use_add(d, witness, "witness") || fault_check(d, witness, "a witness"));
 }
 
 /* ---- configuration files ---- */
@@ -414,8 +464,8 @@ bool deployment_generate(struct deployment *d)
     bool needs_keys =
         repository_of(d)[0] != '\0' && !files_text(&d->files, "operator/members.keys");
     bool ok = repository_prepare(d, "backup-repository", needs_keys) &&
-              repository_prepare(d, "witness", false) && certificates_generate(d) &&
-              machines_generate(d);
+              repository_prepare(d, "witness", false) && new_uses_check(d) &&
+              certificates_generate(d) && machines_generate(d);
     d->renewals = "";
     return ok;
 }

@@ -27,7 +27,7 @@ enum ledger_kind {
     LEDGER_ISSUED,     /* name, hosts, serial number, the CA's key ID, date of expiry */
     LEDGER_REVOKED,    /* the first four of those */
     LEDGER_TRUSTED,    /* the key IDs of the CAs from now on, the current one first */
-    LEDGER_REPOSITORY, /* the digest of a location, or of the means of access, that was tested */
+    LEDGER_REPOSITORY, /* the digest of a location, a means of access or a use that was tested */
     LEDGER_ROTATING,   /* the new public keys for the backup: the operator's, the standbys' */
     LEDGER_ROTATED,
     LEDGER_KIND_COUNT,

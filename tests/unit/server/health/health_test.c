@@ -416,6 +416,27 @@ Test(health, cas_and_crls)
     expect("certificates", HEALTH_FAILED, "n1: a CA in --trusted-ca-file expires");
 }
 
+Test(health, a_faulty_repository_fails_only_what_relies_on_it)
+{
+    set(0, "holdfast_archive_faulty_repositories", 1);
+    set(1, "holdfast_archive_lease_enabled", 1);
+    expect("repositories", HEALTH_WARNING, "it takes backups");
+    set(0, "holdfast_archive_fence_faulty", 1);
+    expect("repositories", HEALTH_FAILED, "backup-lease relies on");
+    set(1, "holdfast_archive_lease_enabled", 0);
+    expect("repositories", HEALTH_WARNING, "it takes backups");
+    add_standby();
+    expect("repositories", HEALTH_FAILED, "the standbys rely on");
+}
+
+Test(health, a_faulty_witness_fails)
+{
+    state.n_members = 2;
+    add_witness();
+    set(0, "holdfast_witness_faulty", 1);
+    expect("repositories", HEALTH_FAILED, "conditional writes are not atomic");
+}
+
 Test(health, backups_are_judged_by_the_leader)
 {
     Holdfastpb__BackupStats *leader = &responses[0].backup;
