@@ -399,6 +399,10 @@ static void test_racy_refused(struct scenario_run *s)
 {
     fake_witness_set_racy(s->sim->fake_witness, true);
     scenario_start(s);
+    witness_cut(s, true); /* so that the first probe has no verdict */
+    fake_witness_want(s->sim->fake_witness);
+    scenario_advance(s, LONG_MS);
+    witness_cut(s, false);
     expect_refused(s);
     fake_witness_set_racy(s->sim->fake_witness, false); /* or the race just does not recur */
     for (uint32_t i = 0; i < node_count(s); i++)
