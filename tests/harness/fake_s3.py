@@ -21,6 +21,7 @@ class Bucket(http.server.ThreadingHTTPServer):
         self.lock = threading.Lock()
         self.request_s = self.page_s = 0  # the latency of a request, and that of a listing
         self.cold = set()  # names that are listed but cannot be read, as in Glacier
+        self.is_racy = False  # a condition is evaluated when the headers arrive, and not when the object is stored
         self.uploads = []
         self.load({})
 
@@ -35,6 +36,11 @@ class Bucket(http.server.ThreadingHTTPServer):
     def load(self, objects):
         with self.lock:
             self.objects, self.names, self.requests = dict(objects), sorted(objects), []
+
+    def remove(self, name):
+        with self.lock:
+            del self.objects[name]
+            self.names.remove(name)
 
     def find(self, text):
         with self.lock:
@@ -85,7 +91,7 @@ class Bucket(http.server.ThreadingHTTPServer):
 
     def respond(self, method, url, headers, body):
         query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
-        name = urllib.parse.unquote(url.path).partition("/bucket/")[2]
+        name = name_of(url)
         with self.lock:
             self.requests.append(f"{method} {name or query}")
             if "list-type" in query:
@@ -147,7 +153,7 @@ class VersionedBucket(Bucket):
 
     def respond(self, method, url, headers, body):
         query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
-        name = urllib.parse.unquote(url.path).partition("/bucket/")[2]
+        name = name_of(url)
         if not ({"versions", "versionId"} & set(query) or (method == "DELETE" and not query)):
             return super().respond(method, url, headers, body)
         with self.lock:
@@ -167,6 +173,10 @@ def content_read(content, headers):
     if not (part := content[first:last + 1]):
         return failure(416, "InvalidRange")
     return 206, part, {"Content-Range": f"bytes {first}-{first + len(part) - 1}/{len(content)}"}
+
+
+def name_of(url):
+    return urllib.parse.unquote(url.path).partition("/bucket/")[2]
 
 
 def success(xml=""):
@@ -193,6 +203,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def serve(self):
         bucket, url = self.server, urllib.parse.urlsplit(self.path)
         size = int(self.headers.get("Content-Length", 0))
+        if bucket.is_racy and name_of(url) not in bucket.objects:
+            del self.headers["If-None-Match"]
         if len(body := self.rfile.read(size)) < size:
             raise ConnectionError
         status, content, headers = bucket.respond(self.command, url, self.headers, body)
