@@ -354,6 +354,8 @@ static void test_choice_of_standby(struct scenario_run *s)
     world_advance(w, 2 * SETTLE_MS);
     WORLD_EACH_AT (h, w, 0)
         world_stop(h, false);
+    WORLD_EACH_AT (h, w, 1)
+        h->promoted_us = UINT64_MAX; /* the command runs until the end, and may choose any */
     struct tool_result r = tool_run(&(struct tool_options){ s, advance, w, WORLD_PATIENCE_MS },
                                     "standby promote --force --command-timeout=1500ms "
                                     "--endpoints=10.0.0.4:2379,10.0.0.5:2379,10.0.0.6:2379");
