@@ -115,6 +115,9 @@ def test_seaweedfs_4_09_takes_backups_but_is_refused_as_a_witness(tmp_path):
     with stores.SeaweedFS(tmp_path, "4.09") as server:
         server.bucket("bucket")
         url = server.url("bucket", "prod")
+        assert "cannot add a witness" in ctl(
+            "init", "--out", tmp_path / "prod", "--member=a=10.0.0.1,zone=a", "--member=b=10.0.0.2,zone=b",
+            "--backup=none", "--witness", server.url("bucket", "refused"), check=False)
         ctl("backup", "init", "--repository", url)
         with Cluster(2, ["--backup-repository", url, "--witness", server.url("bucket", "witness")]) as cluster:
             refused = holdfastctl(cluster.start().endpoints, "witness", "add", check=False)

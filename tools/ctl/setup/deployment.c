@@ -193,13 +193,14 @@ static bool shared_files_check(struct deployment *d, const char *key, const char
     return true;
 }
 
-/* A node starts even with wrong options or credentials, and its backup would stop. */
-static bool access_check(struct deployment *d, const char *key, const char *url)
+/* A node starts even with wrong options or credentials, and its backup would stop. Returns as
+ * repository_prepare does. */
+static const char *access_check(struct deployment *d, const char *key, const char *url)
 {
     struct repository *repository;
     if (!portable_is_bucket(url) ||
         ledger_find(d->ledger.first, LEDGER_REPOSITORY, access_digest(d, key)))
-        return true;
+        return repository_url_here(d, url);
     const char *here = repository_url_complete(d, key);
     bool ok = here && repository_open(&repository, here, d->error) == REPOSITORY_OK;
     if (ok) {
@@ -208,20 +209,23 @@ static bool access_check(struct deployment *d, const char *key, const char *url)
     }
     if (ok)
         ledger_add(&d->ledger, LEDGER_REPOSITORY, access_digest(d, key));
-    return ok || error_wrap(d->error, "%s, with its new options or credentials", key);
+    else
+        error_wrap(d->error, "%s, with its new options or credentials", key);
+    return ok ? here : NULL;
 }
 
-/* A repository that is in use is not marked again: if it is not mounted, the marker would make the
- * cluster archive to the empty mount point. */
-static bool repository_prepare(struct deployment *d, const char *key, bool needs_keys)
+/* Returns a URL that works on this machine before the files are written, "" if the setting is
+ * absent, or NULL. A repository that is in use is not marked again: if it is not mounted, the
+ * marker would make the cluster archive to the empty mount point. */
+static const char *repository_prepare(struct deployment *d, const char *key, bool needs_keys)
 {
     const char *url = description_value(&d->description, NULL, key);
     const char *digest = str_format("%016" PRIx64, checksum(slice_of(url, strcspn(url, "?")), 0));
     if (!shared_files_check(d, key, url))
-        return false;
+        return NULL;
     if (url[0] == '\0' || ledger_find(d->ledger.first, LEDGER_REPOSITORY, digest))
-        return (!needs_keys || required_text(d, "operator/members.keys")) &&
-               access_check(d, key, url);
+        return !needs_keys || required_text(d, "operator/members.keys") ? access_check(d, key, url)
+                                                                        : NULL;
     const char *here = repository_url_complete(d, key);
     if (!here ||
         !backup_repository_prepare(
@@ -229,12 +233,14 @@ static bool repository_prepare(struct deployment *d, const char *key, bool needs
             needs_keys ? "choose another prefix or directory for a new cluster or, to recover the "
                          "directory of the existing one, see `holdfastctl help pull`"
                        : NULL,
-            d->error))
-        return error_wrap(d->error, "%s", key);
+            d->error)) {
+        error_wrap(d->error, "%s", key);
+        return NULL;
+    }
     ledger_add(&d->ledger, LEDGER_REPOSITORY, digest);
     if (portable_is_bucket(url))
         ledger_add(&d->ledger, LEDGER_REPOSITORY, access_digest(d, key));
-    return !needs_keys || archive_keys_create(d);
+    return !needs_keys || archive_keys_create(d) ? here : NULL;
 }
 
 /* Records that the location is used for this, and returns whether that is new. */
@@ -253,8 +259,7 @@ static bool fault_check(struct deployment *d, const char *url, const char *use)
 {
     struct repository *repository;
     struct error why;
-    if (repository_open(&repository, url_for(url, files_path(&d->files, "files/")), &why) !=
-        REPOSITORY_OK)
+    if (repository_open(&repository, url, &why) != REPOSITORY_OK)
         return true;
     bool is_faulty = probe_run(repository, probe_id_new(), &why) == PROBE_FAULTY;
     repository_close(repository);
@@ -273,10 +278,8 @@ static bool has_lease(const struct description *all)
 
 /* A cluster that already relies on a faulty repository must remain manageable, so only new uses are
  * refused. Standbys count by their number, which lets a lost machine be replaced. */
-static bool new_uses_check(struct deployment *d)
+static bool new_uses_check(struct deployment *d, const char *url, const char *witness)
 {
-    const char *url = repository_of(d);
-    const char *witness = description_value(&d->description, NULL, "witness");
     const char *use = NULL;
     for (size_t i = 0; i < description_count(&d->description, ROLE_STANDBY); i++)
         if (use_add(d, url, str_format("standby %zu", i)))
@@ -512,9 +515,10 @@ bool deployment_generate(struct deployment *d)
 {
     bool needs_keys =
         repository_of(d)[0] != '\0' && !files_text(&d->files, "operator/members.keys");
-    bool ok = repository_prepare(d, "backup-repository", needs_keys) &&
-              repository_prepare(d, "witness", false) && new_uses_check(d) &&
-              certificates_generate(d) && machines_generate(d);
+    const char *backup = repository_prepare(d, "backup-repository", needs_keys);
+    const char *witness = backup ? repository_prepare(d, "witness", false) : NULL;
+    bool ok = witness && new_uses_check(d, backup, witness) && certificates_generate(d) &&
+              machines_generate(d);
     d->renewals = "";
     return ok;
 }

@@ -81,6 +81,9 @@ const char *repository_url_shared_file(const char *url, enum portable_file file)
 /* Returns the URL with another path for a file that it names. */
 const char *repository_url_with_path(const char *url, enum portable_file file, const char *path);
 
+/* Returns the URL with the paths that its shared files have on this machine. */
+const char *repository_url_here(const struct deployment *d, const char *url);
+
 /* Returns a bucket's URL with other credentials: for S3, the file's default profile. */
 const char *repository_url_with_credentials(const char *url, const char *path);
 

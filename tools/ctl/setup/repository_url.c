@@ -29,8 +29,7 @@ const char *repository_url_with_credentials(const char *url, const char *path)
                       location, options);
 }
 
-/* Returns the URL with the paths that its shared files have on this machine. */
-static const char *url_here(const struct deployment *d, const char *url)
+const char *repository_url_here(const struct deployment *d, const char *url)
 {
     for (enum portable_file file = 0; file < PORTABLE_FILE_COUNT && !d->imports_files; file++) {
         const char *name = repository_url_shared_file(url, file);
@@ -90,7 +89,7 @@ const char *repository_url_complete(struct deployment *d, const char *key)
     const char *given = description_value(&d->description, NULL, key);
     if (!portable_is_bucket(given))
         return given;
-    if (!portable_make(&p, url_here(d, given), d->error))
+    if (!portable_make(&p, repository_url_here(d, given), d->error))
         return NULL;
     const char *url = p.url;
     for (enum portable_file file = 0; file < PORTABLE_FILE_COUNT; file++) {
