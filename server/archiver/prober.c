@@ -116,12 +116,14 @@ void prober_open(struct prober *p, const struct repository_job_options *options,
         target_init(&p->targets[i], *options, i < archive_count ? archive_urls[i] : NULL,
                     archives_slots[i]);
     target_init(&p->targets[PROBER_WITNESS], *options, witness_url, NULL);
+    p->has_targets = archive_count > 0 || witness_url != NULL;
 }
 
 static void prober_turn_end(void *self)
 {
     struct prober *p = self;
-    for (struct prober_target *t = p->targets; t < p->targets + PROBER_TARGETS; t++)
+    for (struct prober_target *t = p->targets; p->has_targets && t < p->targets + PROBER_TARGETS;
+         t++)
         if (t->job.options.url && !t->job.is_stopped)
             target_turn(t);
 }

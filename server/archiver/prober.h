@@ -34,6 +34,7 @@ enum { PROBER_WITNESS = ARCHIVES_MAX, PROBER_TARGETS };
 
 struct prober {
     struct prober_target targets[PROBER_TARGETS]; /* the archives in flag order, then the witness */
+    bool has_targets;
 };
 
 /* Sets options->url for each repository. The URLs are borrowed; witness_url may be NULL. */

@@ -13,7 +13,7 @@ enum { KEYS = 1000, SETTLE_MS = 5000, STEP_LEAD_MS = 15, SINGLE_ROUNDS = 100, BA
 
 #define HARNESS_FUNCTIONS                                                                \
     "sim_check_turn sim_trace sim_h2_submit sim_h2_fill sim_h2_receive notify_finished " \
-    "fake_disk_write"
+    "fake_disk_write sim_check_split_brain"
 
 static struct scenario_run scenario_run;
 static uint32_t leader;
