@@ -17,9 +17,10 @@
 enum {
     PART_TEXT_BYTES = 256, /* in put->part_list */
     /* For an overlapping put. The first is given time to reach the code that evaluates its
-     * condition. A store that locks the name makes the second wait, so the first cannot wait long.
-     */
+     * condition, and the second to obtain credentials and connect. A store that locks the name then
+     * makes the second wait for the first. Together, these stay below the limit for a stall. */
     HEAD_START_MS = 200,
+    SEND_MS_MAX = 10000,
     HOLD_MS_MAX = 2000,
     POLL_MS = 10,
 };
@@ -113,76 +114,91 @@ void bucket_put_free(struct repository_put *base)
 
 /* ---- overlapping puts ---- */
 
-/* The second put, which has a handle and a thread of its own. */
-struct rival {
-    struct exchange_hold hold;
+struct overlap {
     struct repository *first;
-    struct repository *repository;
+    struct repository *second; /* used by `thread` */
     const char *name;
+    struct exchange_hold first_hold, second_hold;
     pthread_t thread;
     bool has_thread;
-    atomic_bool is_done;
-    enum repository_err err;
+    atomic_bool is_sent; /* the second put */
+    atomic_bool is_done; /* likewise */
+    bool has_overlapped;
+    enum repository_err second_err;
 };
 
-static void *rival_run(void *owner)
+static enum repository_err held_put(struct repository *repository, const char *name,
+                                    const char *text, struct exchange_hold *hold)
 {
-    struct rival *rival = owner;
+    struct repository_put *put;
+    enum repository_err err = repository_put_begin(repository, name, REPOSITORY_IF_ABSENT, &put);
+    if (err != REPOSITORY_OK)
+        return err;
+    ((struct bucket_put *)put)->hold = hold;
+    buffer_add_text(&((struct bucket_put *)put)->part, text);
+    return repository_put_commit(put);
+}
+
+static void on_second_held(struct exchange_hold *hold)
+{
+    LIST_ENTRY(hold, struct overlap, second_hold)->is_sent = true;
+}
+
+static void *second_run(void *owner)
+{
+    struct overlap *o = owner;
     clock_sleep_ms(HEAD_START_MS);
-    rival->err = repository_put(rival->repository, rival->name, REPOSITORY_IF_ABSENT,
-                                slice_of_text("second"));
-    rival->is_done = true;
+    o->second_err = held_put(o->second, o->name, "second", &o->second_hold);
+    o->is_done = true;
     return NULL;
 }
 
-static void rival_wait(struct rival *rival, uint64_t until_ms)
+static void second_wait(const struct overlap *o, const atomic_bool *event, uint64_t until_ms)
 {
-    while (rival->has_thread && !rival->is_done && !rival->first->is_cancelled &&
-           clock_now_ms() < until_ms)
+    while (!*event && !o->is_done && !o->first->is_cancelled && clock_now_ms() < until_ms)
         clock_sleep_ms(POLL_MS);
 }
 
-static void on_held(struct exchange_hold *hold)
+static void on_first_held(struct exchange_hold *hold)
 {
-    struct rival *rival = LIST_ENTRY(hold, struct rival, hold);
-    rival->has_thread = thread_start(&rival->thread, THREAD_STACK_BYTES, rival_run, rival) == 0;
-    rival_wait(rival, clock_now_ms() + HOLD_MS_MAX);
+    struct overlap *o = LIST_ENTRY(hold, struct overlap, first_hold);
+    o->has_thread = thread_start(&o->thread, THREAD_STACK_BYTES, second_run, o) == 0;
+    if (!o->has_thread)
+        return;
+    second_wait(o, &o->is_sent, clock_now_ms() + SEND_MS_MAX);
+    o->has_overlapped = o->is_sent || o->is_done;
+    second_wait(o, &o->is_done, clock_now_ms() + HOLD_MS_MAX);
 }
 
-static enum repository_err held_put(struct rival *rival)
+static bool is_verdict(enum repository_err err)
 {
-    struct repository_put *put;
-    enum repository_err err =
-        repository_put_begin(rival->first, rival->name, REPOSITORY_IF_ABSENT, &put);
-    if (err != REPOSITORY_OK)
-        return err;
-    ((struct bucket_put *)put)->hold = &rival->hold;
-    buffer_add_text(&((struct bucket_put *)put)->part, "first");
-    return repository_put_commit(put);
+    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS;
 }
 
 void bucket_put_overlapping(struct repository *repository, const char *name,
                             enum repository_err ret_errs[2])
 {
-    const struct bucket *b = (struct bucket *)repository;
-    struct rival rival = { .hold = { .wait = on_held }, .first = repository, .name = name };
-    ret_errs[0] = ret_errs[1] =
-        repository->kind->open(&rival.repository, b->location, &repository->error);
+    struct overlap o = { .first = repository,
+                         .name = name,
+                         .first_hold.wait = on_first_held,
+                         .second_hold.wait = on_second_held,
+                         .second_err = REPOSITORY_E_EXISTS };
+    ret_errs[0] = ret_errs[1] = repository->kind->open(
+        &o.second, ((struct bucket *)repository)->location, &repository->error);
     if (ret_errs[0] != REPOSITORY_OK)
         return;
-    rival.repository->kind = repository->kind;
-    ret_errs[0] = ret_errs[1] = held_put(&rival);
-    bool has_failed = ret_errs[0] != REPOSITORY_OK && ret_errs[0] != REPOSITORY_E_EXISTS;
-    if (rival.has_thread) {
-        rival_wait(&rival, UINT64_MAX);
-        repository_cancel(rival.repository);
-        pthread_join(rival.thread, NULL);
-        ret_errs[1] = rival.err;
-        if (rival.err != REPOSITORY_OK && !has_failed)
-            repository_fail(repository, rival.err, "%s", repository_error(rival.repository));
-    } else if (!has_failed) {
-        ret_errs[1] = repository_fail(repository, REPOSITORY_E_IO,
-                                      "cannot put %s: the second writer did not start", name);
+    o.second->kind = repository->kind;
+    ret_errs[0] = held_put(repository, name, "first", &o.first_hold);
+    if (o.has_thread) {
+        second_wait(&o, &o.is_done, UINT64_MAX);
+        repository_cancel(o.second);
+        pthread_join(o.thread, NULL);
     }
-    repository_close(rival.repository);
+    ret_errs[1] = o.second_err;
+    if (is_verdict(ret_errs[0]) && !is_verdict(o.second_err))
+        repository_fail(repository, o.second_err, "%s", repository_error(o.second));
+    else if (is_verdict(ret_errs[0]) && o.second_err != REPOSITORY_OK && !o.has_overlapped)
+        ret_errs[1] = repository_fail(repository, REPOSITORY_E_UNAVAILABLE,
+                                      "cannot test %s: a second connection took too long", name);
+    repository_close(o.second);
 }

@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from harness.backup import wait_archived
-from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, run, wait_until
+from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, run, wait_until
 from harness.fake_s3 import Bucket
 from harness.metrics import metric
 from harness.standby import standbys_of, wait_replicating
@@ -56,6 +56,14 @@ def test_init_accepts_it_only_for_backups(bucket):
     assert "cannot add backup-lease" in errors_of(*APPLY, status=1)
     bucket.remove(FAULT)
     errors_of(*APPLY, status=0)
+
+
+def test_slow_credentials_do_not_keep_the_writes_from_overlapping(bucket, tmp_path):
+    bucket.is_racy = True
+    keys = '{"Version": 1, "AccessKeyId": "a", "SecretAccessKey": "b"}'
+    (tmp_path / "process").write_text(f"sleep 2.5; echo '{keys}'")
+    (tmp_path / "profile").write_text(f"[default]\ncredential_process = /bin/sh {tmp_path}/process\n")
+    assert "only for backups" in ctl("backup", "init", "--repository", f"{bucket.url}&credentials={tmp_path}/profile")
 
 
 def test_apply_still_manages_a_cluster_that_relies_on_it(bucket):
