@@ -3,7 +3,8 @@
  * ListObjectVersions returns the versions and delete markers of each key, newest first. The first
  * one that is not later than the view's time says what the key held then. A walk remembers only the
  * previous entry, so versions that an intruder has piled on a key cost a request per thousand, and
- * no memory. */
+ * no memory. Keys are requested URL-encoded, because XML cannot carry all that an intruder may
+ * choose. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,7 +20,7 @@ enum {
     FIRST_PAGE_ENTRIES = 200, /* most listings stop after a few names */
     PAGE_BYTES = 8 << 20,     /* an intruder's keys may have 1 KiB of characters to escape */
     PAGES_MAX = REPOSITORY_LIST_OBJECTS_MAX / 500,
-    MARKER_BYTES = 2048,
+    MARKER_BYTES = 4096, /* such a key, encoded, and what MinIO appends to it */
 };
 
 /* ---- one page ---- */
@@ -96,6 +97,12 @@ static int entry_compare(const void *a, const void *b)
     return x->position < y->position ? -1 : x->position > y->position;
 }
 
+static void key_decode(struct page *page, struct slice *key)
+{
+    if (key->size > 0)
+        key->size = url_decode((char *)page->xml + (key->data - page->xml), key->size);
+}
+
 static enum repository_err page_parse(struct page *page, struct slice xml, struct error *why)
 {
     struct xml_element element = { 0 };
@@ -106,6 +113,9 @@ static enum repository_err page_parse(struct page *page, struct slice xml, struc
         xml_find(xml, "IsTruncated", text, sizeof text) && strcmp(text, "true") == 0;
     xml_find(xml, "NextKeyMarker", page->key_marker, sizeof page->key_marker);
     xml_find(xml, "NextVersionIdMarker", page->id_marker, sizeof page->id_marker);
+    bool is_encoded = xml_find(xml, "EncodingType", text, sizeof text) && strcmp(text, "url") == 0;
+    if (is_encoded)
+        page->key_marker[url_decode(page->key_marker, strlen(page->key_marker))] = '\0';
     if (page->is_truncated && page->key_marker[0] == '\0')
         return FAIL(why, REPOSITORY_E_IO, "the server sent a truncated listing without a marker");
     while (xml_next(&xml, &element)) {
@@ -113,6 +123,8 @@ static enum repository_err page_parse(struct page *page, struct slice xml, struc
             continue;
         if (page->count == PAGE_ENTRIES || (entry.kind != ENTRY_DIR && entry.stored_ms == 0))
             return FAIL(why, REPOSITORY_E_IO, "the server sent an invalid listing");
+        if (is_encoded)
+            key_decode(page, &entry.key.text);
         page->entries[page->count++] = entry;
         entry = (struct entry){ .position = page->count };
     }
@@ -132,6 +144,7 @@ struct walk {
     void (*take)(struct walk *walk, const struct entry *entry); /* may set the next two */
     bool is_stopped;
     enum repository_err err; /* with the reason in bucket.why */
+    bool is_refused;         /* the very first request */
     /* For `take`. */
     repository_visit_fn *visit;
     void *owner;
@@ -139,22 +152,25 @@ struct walk {
     uint64_t newer_ms; /* the time of the previous entry, if that has the same name; or 0 */
 };
 
-static enum repository_err page_fetch(const struct walk *w, struct page *page, int entries)
+static enum repository_err page_fetch(struct walk *w, struct page *page, int entries)
 {
-    char query[2 * BUCKET_QUERY_BYTES_MAX];
+    char query[3 * BUCKET_QUERY_BYTES_MAX];
     struct buffer parameters = buffer_text(query, sizeof query);
     struct bucket_response response;
     const struct bucket_call call = {
         .method = "GET", .key = "", .query = query, .to = page->xml, .capacity = PAGE_BYTES
     };
     url_query_add_if_set(&parameters, "delimiter", w->lists_dirs ? "/" : "");
+    url_query_add(&parameters, "encoding-type", "url");
     url_query_add_if_set(&parameters, "key-marker", page->key_marker);
-    buffer_add_format(&parameters, "%smax-keys=%d", parameters.size > 0 ? "&" : "", entries);
+    buffer_add_format(&parameters, "&max-keys=%d", entries);
     url_query_add(&parameters, "prefix", bucket_key_of(w->bucket, w->prefix).text);
     url_query_add_if_set(&parameters, "version-id-marker", page->id_marker);
     bool fits = url_query_add(&parameters, "versions", "");
     ASSERT(fits);
     enum repository_err err = bucket_call(w->bucket, &call, &response);
+    w->is_refused = page->key_marker[0] == '\0' && response.status >= 400 &&
+                    response.status < 500 && err != REPOSITORY_E_UNAVAILABLE;
     if (err == REPOSITORY_OK)
         return page_parse(page, slice_of(page->xml, response.size), &w->bucket->why);
     return err == REPOSITORY_E_ABSENT ? REPOSITORY_E_IO : err; /* it is the bucket that is absent */
@@ -223,7 +239,8 @@ static void version_take(struct walk *w, const struct entry *entry)
     walk_visit(w, entry, entry->kind == ENTRY_DELETE_MARKER ? entry->stored_ms : w->newer_ms);
 }
 
-/* Servers refuse in many ways. Only a failure that may pass leaves the question open (A2). */
+/* Servers refuse in many ways. Any other failure leaves the question open (A2), since an intruder
+ * may have caused it. */
 enum repository_err s3_list_versions(struct repository *repository, const char *prefix,
                                      bool lists_dirs, repository_visit_fn *visit, void *owner)
 {
@@ -235,8 +252,7 @@ enum repository_err s3_list_versions(struct repository *repository, const char *
                       .visit = visit,
                       .owner = owner };
     enum repository_err err = walk_run(&w);
-    bool is_refused = err == REPOSITORY_E_DENIED || err == REPOSITORY_E_IO;
-    return walk_fail(&w, is_refused ? REPOSITORY_E_UNSUPPORTED : err);
+    return walk_fail(&w, w.is_refused ? REPOSITORY_E_UNSUPPORTED : err);
 }
 
 /* ---- the view ---- */

@@ -15,4 +15,7 @@ bool url_query_add(struct buffer *query, const char *name, const char *value);
 /* Likewise, unless the value is NULL or "". */
 bool url_query_add_if_set(struct buffer *query, const char *name, const char *value);
 
+/* Decodes a form's value in place, and returns its new size. */
+size_t url_decode(char *text, size_t size);
+
 #endif

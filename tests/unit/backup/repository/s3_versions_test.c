@@ -86,7 +86,8 @@ Test(s3_versions, a_view_lists_what_was_current)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct http_step steps[2] = { rows[i].page };
-        steps[0].expected[0] = "GET /bucket/?max-keys=200&prefix=p%2F&versions= HTTP";
+        steps[0].expected[0] =
+            "GET /bucket/?encoding-type=url&max-keys=200&prefix=p%2F&versions= HTTP";
         begin(steps, true);
         cr_assert_eq(repository_list(repository, "", "", on_entry, NULL), REPOSITORY_OK);
         cr_assert_str_eq(seen, rows[i].expected, "%s: %s", rows[i].rule, seen);
@@ -166,9 +167,10 @@ Test(s3_versions, a_doubtful_listing_is_never_an_empty_view)
                 repository_get(repository, "a", 0, &byte, 1, &(struct repository_got){ 0 });
             cr_assert(err != REPOSITORY_OK && err != REPOSITORY_E_ABSENT, "row %zu", i / 2);
         } else {
+            bool is_refusal = i / 2 < 3;
             cr_assert_eq(repository_list_versions(repository, "", false, on_entry, NULL),
-                         REPOSITORY_E_UNSUPPORTED, "row %zu", i / 2);
-            cr_assert_not(repository_had_outage(repository));
+                         is_refusal ? REPOSITORY_E_UNSUPPORTED : REPOSITORY_E_IO, "row %zu", i / 2);
+            cr_assert_neq(repository_had_outage(repository), is_refusal);
         }
         end();
     }
@@ -185,5 +187,30 @@ Test(s3_versions, a_version_is_hidden_since_the_next_one)
     begin(steps, false);
     cr_assert_eq(repository_list_versions(repository, "", false, on_entry, NULL), REPOSITORY_OK);
     cr_assert_str_eq(seen, "a=2 a@30 b@40 c=1 ");
+    end();
+}
+
+Test(s3_versions, encoded_keys_and_markers_are_decoded)
+{
+    static const struct http_step steps[] = {
+        { { "encoding-type=url" },
+          PAGE(MORE("b%09+", "1") VERSION("a%3D%2B", "1", "10", "1")
+                   VERSION("b%09+", "1", "10", "1") "<EncodingType>url</EncodingType>") },
+        { { "key-marker=p%2Fb%09%20&" }, PAGE("") },
+        { .expected = { 0 } },
+    };
+    begin(steps, true);
+    cr_assert_eq(repository_list(repository, "", "", on_entry, NULL), REPOSITORY_OK);
+    cr_assert_str_eq(seen, "a=+=1 ");
+    end();
+}
+
+Test(s3_versions, a_listing_that_breaks_off_is_not_unsupported)
+{
+    static const struct http_step steps[] = { { { "GET" }, PAGE(MORE("a", "1")) },
+                                              { { "key-marker=" }, .response = "400 Bad" },
+                                              { .expected = { 0 } } };
+    begin(steps, false);
+    cr_assert_eq(repository_list_versions(repository, "", false, on_entry, NULL), REPOSITORY_E_IO);
     end();
 }
