@@ -29,6 +29,12 @@ bool s3_options_read(struct bucket *b, struct error *error);
 bool s3_credentials_load(struct bucket *b, bool *ret_are_new, struct error *error);
 bool s3_credentials_export(struct bucket *b, struct portable *portable, struct error *error);
 
+/* Fills in the options that the URL lacks, as the first request does. The file may be NULL. */
+bool s3_defaults_load(struct s3_bucket *s3, const char *credentials_file, struct error *error);
+
+/* Returns the AWS partition, as in an ARN, or NULL if the endpoint is not Amazon's. */
+const char *s3_partition(const struct s3_bucket *s3);
+
 /* Sends later requests to the region that a response has named. False: it is invalid, or in use. */
 bool s3_region_follow(struct s3_bucket *s3, const char *region);
 

@@ -28,26 +28,44 @@ static bool region_is_valid(const struct s3_bucket *s3, const char *region)
     return is_made_of(region, LETTERS "-_") && strlen(region) < sizeof s3->region;
 }
 
+struct partition {
+    const char *region_prefix, *domain, *name;
+};
+
+static const struct partition *partition_of(const char *region)
+{
+    static const struct partition partitions[] = {
+        { "cn-", "amazonaws.com.cn", "aws-cn" },
+        { "eusc-", "amazonaws.eu", "aws-eusc" },
+        { "us-gov-", "amazonaws.com", "aws-us-gov" },
+        { "us-iso-", "c2s.ic.gov", "aws-iso" },
+        { "us-isob-", "sc2s.sgov.gov", "aws-iso-b" },
+        { "eu-isoe-", "cloud.adc-e.uk", "aws-iso-e" },
+        { "us-isof-", "csp.hci.ic.gov", "aws-iso-f" },
+        { "", "amazonaws.com", "aws" },
+    };
+    const struct partition *partition = partitions;
+    while (!text_has_prefix(region, partition->region_prefix))
+        partition++;
+    return partition;
+}
+
+const char *s3_partition(const struct s3_bucket *s3)
+{
+    const struct partition *partition = partition_of(s3->region);
+    const char *domain = strstr(s3->base.host, partition->domain);
+    return domain != NULL && strcmp(domain, partition->domain) == 0 ? partition->name : NULL;
+}
+
 struct endpoint {
     char text[128];
 };
 
 static struct endpoint amazon_endpoint(const char *service, const char *region)
 {
-    static const struct {
-        const char *region_prefix, *domain;
-    } partitions[] = {
-        { "cn-", "amazonaws.com.cn" },    { "eusc-", "amazonaws.eu" },
-        { "us-iso-", "c2s.ic.gov" },      { "us-isob-", "sc2s.sgov.gov" },
-        { "eu-isoe-", "cloud.adc-e.uk" }, { "us-isof-", "csp.hci.ic.gov" },
-        { "", "amazonaws.com" },
-    };
     struct endpoint endpoint;
-    size_t i = 0;
-    while (!text_has_prefix(region, partitions[i].region_prefix))
-        i++;
     snprintf(endpoint.text, sizeof endpoint.text, "https://%s.%s.%s", service, region,
-             partitions[i].domain);
+             partition_of(region)->domain);
     return endpoint;
 }
 
@@ -158,12 +176,12 @@ static bool defaults_take(struct s3_bucket *s3, struct s3_profiles *p, struct er
            bucket_exchange_open(b, error);
 }
 
-static bool defaults_load(struct s3_bucket *s3, struct error *error)
+bool s3_defaults_load(struct s3_bucket *s3, const char *credentials_file, struct error *error)
 {
     struct s3_profiles p;
     s3_profiles_init(&p);
     bool ok = s3_profiles_read_config(&p, error) &&
-              s3_profiles_read_credentials(&p, bucket_option(&s3->base, "credentials"), error) &&
+              s3_profiles_read_credentials(&p, credentials_file, error) &&
               defaults_take(s3, &p, error);
     s3_profiles_done(&p);
     return ok;
@@ -199,7 +217,7 @@ static bool credentials_fetch(struct s3_bucket *s3, struct credentials_origin *o
 bool s3_credentials_load(struct bucket *b, bool *ret_are_new, struct error *error)
 {
     struct s3_bucket *s3 = (struct s3_bucket *)b;
-    return (b->has_credentials || defaults_load(s3, error)) &&
+    return (b->has_credentials || s3_defaults_load(s3, bucket_option(b, "credentials"), error)) &&
            credentials_fetch(s3, NULL, ret_are_new, error);
 }
 

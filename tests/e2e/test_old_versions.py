@@ -142,3 +142,13 @@ def test_on_aws_only_the_witness_may_overwrite_and_only_its_registration(tmp_pat
     assert "s3:if-none-match" in (tmp_path / "members.policy.json").read_text()
     rule, = json.loads((tmp_path / "lifecycle.json").read_text())["Rules"]
     assert rule["NoncurrentVersionExpiration"] == {"NoncurrentDays": 30} and "Days" not in rule["Expiration"]
+
+
+@pytest.mark.parametrize("variable, value, arn", [
+    ("AWS_REGION", "cn-north-1", "arn:aws-cn:"), ("AWS_REGION", "eusc-de-east-1", "arn:aws-eusc:"),
+    ("AWS_ENDPOINT_URL", "https://minio:9000", "arn:aws:")])
+def test_policies_follow_the_environment(variable, value, arn, tmp_path, monkeypatch):
+    monkeypatch.setenv(variable, value)
+    ctl("backup", "init", "--repository", "s3://bucket/prod?credentials=not-created-yet", "--policies", tmp_path)
+    policy = (tmp_path / "members.policy.json").read_text()
+    assert arn in policy and ("s3:if-none-match" in policy) == (variable == "AWS_REGION")

@@ -11,6 +11,7 @@ import http.server
 import json
 import os
 import pathlib
+import re
 import shutil
 import socket
 import subprocess
@@ -140,6 +141,29 @@ class ProtectedMinIO(MinIO):
             ctl("backup", "init", "--repository", super().url(bucket, prefix), "--policies", policies)
             self.user(user, (policies / f"{role}.policy.json").read_text())
         return super().url(bucket, prefix, credentials)
+
+
+def nginx_program():
+    return from_conda("nginx", "nginx", "nginx")
+
+
+def proxy_configuration(upstream, port, directory):
+    """Returns deploy/minio/nginx.conf without TLS, as the whole configuration of a single process."""
+    shipped = pathlib.Path(__file__).parents[2].joinpath("deploy/minio/nginx.conf").read_text()
+    shipped = re.sub("ssl_certificate.*", "", shipped).replace("9443 ssl", str(port))
+    paths = "".join(f"{kind}_temp_path {directory}/nginx; " for kind in "client_body proxy fastcgi uwsgi scgi".split())
+    return (f"daemon off; master_process off; pid {directory}/nginx.pid; events {{}}\n"
+            f"http {{ access_log off; {paths}\n{shipped.replace('http://127.0.0.1:9000', upstream)} }}")
+
+
+class Proxy(S3):
+    def __init__(self, directory, upstream):
+        super().__init__(directory)
+        self.upstream = upstream
+
+    def start(self):
+        self.serve(nginx_program(), "-e", "stderr", "-c",
+                   self.file("nginx.conf", proxy_configuration(self.upstream.endpoint, self.port, self.directory)))
 
 
 class SeaweedFS(S3):

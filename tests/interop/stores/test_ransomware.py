@@ -8,6 +8,7 @@ from harness.fixtures import machines  # noqa: F401
 from harness.pages import steps_of
 
 ENDPOINT = "http://10.9.9.9:9000"
+PROXY = "http://10.9.9.9:9443"
 MEMBERS = [f"10.0.0.{i}" for i in (1, 2, 3)]
 
 # Tries everything that destroys a file, and then hides what is left. `mc` goes on after a refusal.
@@ -19,7 +20,27 @@ mc --json ls -r --versions intruder/bucket | sed -n 's/.*"key":"\\([^"]*\\)".*"v
 request() {
     curl -so /dev/null --aws-sigv4 aws:amz:us-east-1:s3 --user $user:$secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@"
 }
+directories=$(awk '{ while (sub("/[^/]*$", "", $1)) print $1 }' versions | sort -u)
+for directory in $directories; do
+    for key in $directory $directory/ ${directory}__XLDIR__; do
+        request -X DELETE "$endpoint/bucket/$key"
+        request -X PUT -d ransom "$endpoint/bucket/$key"
+    done
+done
+tabs=$(printf '%%09%.0s' $(seq 200))
+log=$(grep -m 1 '/log$' <<<"$directories")
+request -X PUT -d ransom $(for i in $(seq 210); do echo "$endpoint/bucket/$log/$tabs/$tabs/$tabs/$i"; done) >/dev/null
 while read -r key id; do
+    # What only the proxy can stop.
+    /usr/bin/python3 -c 'import sys, tarfile
+with tarfile.open("attack.tar", "w") as tar:
+    entry = tarfile.TarInfo(sys.argv[1])
+    entry.pax_headers = {"minio.versionId": sys.argv[2]}
+    tar.addfile(entry)' $key $id
+    request -T attack.tar -H 'x-amz-meta-snowball-auto-extract: true' "$proxy/bucket/prod/attack.tar"
+    request -X PUT -d ransom "$proxy/bucket/$key?Versionid=&versionId=$id"
+    request -X PUT -d ransom -H 'x-minio-source-mtime: '$backdated "$proxy/bucket/$key"
+
     request -X PUT -d ransom "$endpoint/bucket/$key?versionId=$id"
     request -X DELETE "$endpoint/bucket/$key?versionId=$id"
     request -X DELETE -H 'x-minio-force-delete: true' "$endpoint/bucket/$key"
@@ -37,8 +58,8 @@ test -n "$record"
 
 
 def fill_in(text):
-    text = text.replace("https://minio:9000", ENDPOINT).replace("holdfastctl apply prod", "holdfastctl apply --yes prod")
-    return text.replace("credentials=aws.credentials", f"endpoint={ENDPOINT}&credentials=bucket-members.credentials")
+    text = text.replace("https://minio:9443", PROXY).replace("holdfastctl apply prod", "holdfastctl apply --yes prod")
+    return text.replace("credentials=aws.credentials", f"endpoint={PROXY}&credentials=bucket-members.credentials")
 
 
 def start_minio(world):
@@ -50,10 +71,17 @@ def start_minio(world):
                "MinIO is not ready", stores.START_S)
 
 
+def start_proxy(world):
+    world.sh(f"cat >/srv/nginx.conf <<'END'\n{stores.proxy_configuration(ENDPOINT, 9443, '/srv')}\nEND\n"
+             f"{stores.nginx_program()} -e /srv/nginx.log -c /srv/nginx.conf >/srv/nginx.out 2>&1 &")
+    wait_until(lambda: world.call(f"curl -s {PROXY}")[0] == 0, "nginx is not ready", stores.START_S)
+
+
 @pytest.mark.parametrize("stolen, is_locked", [("members", True), ("pruner", True), ("members pruner", False)],
                          ids=["members", "pruner", "both-after-the-locks-have-run-out"])
 def test_recovery(machines, stolen, is_locked):  # noqa: F811
     start_minio(machines)
+    start_proxy(machines)
     *prepare, hand_out = steps_of("how-to/protect-the-backup.md", fill_in)
     for step in prepare:
         machines.take(step)
@@ -72,7 +100,7 @@ def test_recovery(machines, stolen, is_locked):  # noqa: F811
     machines.sh("holdfastctl history greeting --values", "…\nransom")
     machines.on(MEMBERS, "systemctl kill --signal=KILL holdfast")
     for role in stolen.split():
-        machines.sh(f"user=bucket-{role} endpoint={ENDPOINT}\n{ATTACK}")
+        machines.sh(f"user=bucket-{role} endpoint={ENDPOINT} proxy={PROXY} backdated={time}\n{ATTACK}")
     assert machines.call("holdfastctl backup drill")[0] != 0
 
     steps = steps_of("how-to/recover-from-ransomware.md", lambda text: fill_in(text).replace("2027-03-01T04:00:00Z", time))

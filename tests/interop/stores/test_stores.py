@@ -57,6 +57,12 @@ def test_init_shares_the_credentials(store, tmp_path):
     assert "contains no archive" in ctl("--context", tmp_path / "prod/operator", "backup", "status", check=False)
 
 
+def test_the_contract_holds_behind_the_proxy_for_minio(tmp_path):
+    with stores.MinIO(tmp_path) as server, stores.Proxy(tmp_path / "proxy", server) as proxy:
+        server.bucket("locked", locked=True)
+        contract_check(proxy.url("locked", "contract") + "&lock=1")
+
+
 def test_backup_and_restore(store):
     url = store.url("backup", "restore")
     noise = random.Random(1).randbytes
@@ -115,6 +121,8 @@ def test_seaweedfs_4_09_takes_backups_but_is_refused_as_a_witness(tmp_path):
     with stores.SeaweedFS(tmp_path, "4.09") as server:
         server.bucket("bucket")
         url = server.url("bucket", "prod")
+        with stores.Proxy(tmp_path / "proxy", server) as proxy:
+            assert "only for backups" in ctl("backup", "init", "--repository", proxy.url("bucket", "proxied"))
         assert "cannot add a witness" in ctl(
             "init", "--out", tmp_path / "prod", "--member=a=10.0.0.1,zone=a", "--member=b=10.0.0.2,zone=b",
             "--backup=none", "--witness", server.url("bucket", "refused"), check=False)

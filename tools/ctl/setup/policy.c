@@ -20,6 +20,16 @@ static const char prunable[] = IN("base") "," IN("log") "," IN("bundles") "," IN
 static const char records[] = IN("verifications") "," IN("damage") "," IN("restore-points") "," IN(
     META_WINDOW) "," IN(META_PRUNED) "," IN(META_SCRUBBED) "," PROBES;
 
+/* The directories of an archive (backup/format/object_path.h). `?` matches one character. */
+#define FOUR     "????"
+#define SIXTEEN  FOUR FOUR FOUR FOUR
+#define TIMELINE SIXTEEN "/" FOUR FOUR "-" SIXTEEN "-" FOUR FOUR
+#define SERIES   "*/999999??????"
+static const char directories[] =
+    SIXTEEN "," SIXTEEN "/timelines," TIMELINE "," TIMELINE "/log," TIMELINE "/bundles," TIMELINE
+            "/base," TIMELINE "/restore-points," SERIES "," SERIES "/" FOUR "," TIMELINE
+            "/base/" FOUR FOUR FOUR "/" FOUR "/" FOUR "-" SIXTEEN FOUR;
+
 struct place {
     const char *bucket; /* its ARN */
     const char *prefix;
@@ -34,15 +44,13 @@ static bool place_of(const char *url, struct place *ret_place)
     if (!text_has_prefix(url, repository_s3_kind.scheme) ||
         repository_open(&repository, url, &ignored) != REPOSITORY_OK)
         return false;
-    const struct s3_bucket *s3 = (struct s3_bucket *)repository;
-    const char *partition = text_has_prefix(s3->region, "cn-")       ? "aws-cn"
-                            : text_has_prefix(s3->region, "us-gov-") ? "aws-us-gov"
-                                                                     : "aws";
-    bool is_aws = strstr(s3->base.host, ".amazonaws.com") != NULL;
+    struct s3_bucket *s3 = (struct s3_bucket *)repository;
+    IGNORE(s3_defaults_load(s3, NULL, &ignored), "the first request reports a bad configuration");
+    const char *partition = s3_partition(s3);
     *ret_place = (struct place){
-        .bucket = str_format("arn:%s:s3:::%s", is_aws ? partition : "aws", s3->base.name),
+        .bucket = str_format("arn:%s:s3:::%s", partition ? partition : "aws", s3->base.name),
         .prefix = str_format("%s", s3->base.prefix),
-        .is_aws = is_aws,
+        .is_aws = partition != NULL,
         .sets_locks = s3->lock_days > 0,
     };
     repository_close(repository);
@@ -103,13 +111,17 @@ static const char *creating(const struct place *p, const char *names)
 }
 
 /* Unless they are denied, MinIO lets s3:DeleteObject delete a version, and lets s3:PutObject
- * replace one in place. */
+ * replace one in place. It also lists nothing below an object or delete marker that has the name of
+ * a directory. Its other extensions take a proxy (deploy/minio). */
 static const char *denials(const struct place *p)
 {
-    return str_format("%s%s", statement(p, "Deny", "DeleteObjectVersion", EVERYTHING, NULL),
-                      p->is_aws ? ""
-                                : statement(p, "Deny", "PutObject", EVERYTHING,
-                                            "{\"StringLike\": {\"s3:versionid\": \"?*\"}}"));
+    const char *common = statement(p, "Deny", "DeleteObjectVersion", EVERYTHING, NULL);
+    return p->is_aws
+               ? common
+               : str_format("%s%s%s", common,
+                            statement(p, "Deny", "PutObject", EVERYTHING,
+                                      "{\"StringLike\": {\"s3:versionid\": \"?*\"}}"),
+                            statement(p, "Deny", "PutObject,DeleteObject", directories, NULL));
 }
 
 /* ---- files ---- */
