@@ -149,7 +149,7 @@ def nginx_program():
 
 def proxy_configuration(upstream, port, directory):
     """Returns deploy/minio/nginx.conf without TLS, as the whole configuration of a single process."""
-    shipped = pathlib.Path(__file__).parents[2].joinpath("deploy/minio/nginx.conf").read_text()
+    shipped = pathlib.Path(__file__).resolve().parents[2].joinpath("deploy/minio/nginx.conf").read_text()
     shipped = re.sub("ssl_certificate.*", "", shipped).replace("9443 ssl", str(port))
     paths = "".join(f"{kind}_temp_path {directory}/nginx; " for kind in "client_body proxy fastcgi uwsgi scgi".split())
     return (f"daemon off; master_process off; pid {directory}/nginx.pid; events {{}}\n"
