@@ -152,7 +152,7 @@ def proxy_configuration(upstream, port, directory):
     shipped = pathlib.Path(__file__).resolve().parents[2].joinpath("deploy/minio/nginx.conf").read_text()
     shipped = re.sub("ssl_certificate.*", "", shipped).replace("9443 ssl", str(port))
     paths = "".join(f"{kind}_temp_path {directory}/nginx; " for kind in "client_body proxy fastcgi uwsgi scgi".split())
-    return (f"daemon off; master_process off; pid {directory}/nginx.pid; events {{}}\n"
+    return (f"user root; daemon off; master_process off; pid {directory}/nginx.pid; events {{}}\n"
             f"http {{ access_log off; {paths}\n{shipped.replace('http://127.0.0.1:9000', upstream)} }}")
 
 
