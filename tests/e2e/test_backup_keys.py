@@ -123,7 +123,8 @@ def test_whoever_kept_the_old_keys_fails_loudly(deployment, backup, keys, tmp_pa
     deployment.deploy(deployment.member)
     deployment.put("second")
     restore = backup.ctl("restore", "--data-dir", tmp_path / "restored", keys=keys.old, check=False)
-    assert "none of the given keys decrypts it" in restore and not list(tmp_path.glob("restored/*"))
+    assert "none of the given keys decrypts it" in restore
+    assert [path.name for path in tmp_path.glob("restored/*")] == ["member.restoring"], "no data, and no empty start"
     wait_until(lambda: "none of the given keys decrypts it" in state(missed), "the standby reports nothing")
     with subprocess.Popen([HOLDFASTCTL, "--endpoints", missed.endpoint, "standby", "promote", "--force"],
                           stdout=subprocess.PIPE, text=True) as promotion:
