@@ -136,7 +136,7 @@ Test(repository_s3, recognizes_its_own_object_after_a_lost_response)
     }
 }
 
-Test(repository_s3, slow_errors_include_a_hint)
+Test(repository_s3, errors_include_a_hint)
 {
     static const struct {
         const char *answer, *body;
@@ -159,7 +159,8 @@ Test(repository_s3, slow_errors_include_a_hint)
             { .expected = { 0 } }
         };
         begin(steps);
-        cr_assert_eq(put(), rows[i].err, "row %zu: %s", i, repository_error(repository));
+        cr_assert_eq(repository_put(repository, "x", REPOSITORY_REPLACE, slice_of_text("x")),
+                     rows[i].err, "row %zu: %s", i, repository_error(repository));
         cr_assert_not_null(strstr(repository_error(repository), rows[i].error_text), "%s",
                            repository_error(repository));
         end();
