@@ -59,6 +59,7 @@ def test_init_accepts_it_only_for_backups(bucket):
 
 
 def test_slow_credentials_do_not_keep_the_writes_from_overlapping(bucket, tmp_path):
+    """The delay is the fault: it outlasts the time for which the first write awaits the second's result."""
     bucket.is_racy = True
     keys = '{"Version": 1, "AccessKeyId": "a", "SecretAccessKey": "b"}'
     (tmp_path / "process").write_text(f"sleep 2.5; echo '{keys}'")
