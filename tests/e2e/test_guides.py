@@ -91,6 +91,7 @@ def test_membership(prod):
     prod.on(MEMBERS[2:], CRASH)
     prod.follow("diagnose-a-cluster")
     prod.follow("change-the-members")
+    prod.on(["10.0.0.4"], WIPE)  # as that guide says, since the next one uses the machine again
     prod.follow("replace-a-member")
     prod.follow("upgrade")
 
