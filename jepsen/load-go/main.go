@@ -1,18 +1,20 @@
 // load-go is jepsen/load implemented with etcd's Go client, so that the trial also covers that client's
 // retries, load balancing, sessions and automatic watch resumption.
 //
-//	load-go WORKLOAD ENDPOINT,... WORKERS TIMEOUT_MS PACE_MS SEED EPOCH_NS HISTORY CA_FILE HAS_USERS
+//	load-go [FLAGS] WORKLOAD ENDPOINT,... WORKERS TIMEOUT_MS PACE_MS SEED EPOCH_NS HISTORY CA_FILE HAS_USERS
 //
 // It runs until standard input is closed, then performs the final reads and prints the operation counts.
+// Each line of that input is a new list of endpoints.
 package main
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"flag"
 	"fmt"
-	"io"
 	"math/rand"
 	"os"
 	"strconv"
@@ -88,6 +90,20 @@ func (l *load) run(do func(w *worker)) {
 
 // ---- the command line ----
 
+var (
+	certFile  = flag.String("cert", "", "client certificate, which is read again for each connection")
+	keyFile   = flag.String("key", "", "its private key")
+	keepAlive = flag.Duration("keepalive", 0, "interval and timeout of gRPC's pings; 0: none")
+)
+
+func certificateLoad(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	if *certFile == "" {
+		return &tls.Certificate{}, nil
+	}
+	certificate, err := tls.LoadX509KeyPair(*certFile, *keyFile)
+	return &certificate, err
+}
+
 func tlsOf(caFile string) (*tls.Config, error) {
 	if caFile == "" {
 		return nil, nil
@@ -97,7 +113,7 @@ func tlsOf(caFile string) (*tls.Config, error) {
 	if err == nil && !pool.AppendCertsFromPEM(pem) {
 		err = fmt.Errorf("%s: no certificate", caFile)
 	}
-	return &tls.Config{RootCAs: pool}, err
+	return &tls.Config{RootCAs: pool, GetClientCertificate: certificateLoad}, err
 }
 
 func clientOpen(endpoints []string, caFile string, hasUsers bool) (*clientv3.Client, error) {
@@ -105,7 +121,8 @@ func clientOpen(endpoints []string, caFile string, hasUsers bool) (*clientv3.Cli
 	if err != nil {
 		return nil, err
 	}
-	config := clientv3.Config{Endpoints: endpoints, DialTimeout: dialTimeout, TLS: secure, Logger: zap.NewNop()}
+	config := clientv3.Config{Endpoints: endpoints, DialTimeout: dialTimeout, TLS: secure, Logger: zap.NewNop(),
+		DialKeepAliveTime: *keepAlive, DialKeepAliveTimeout: *keepAlive}
 	if hasUsers {
 		config.Username, config.Password = user, user
 	}
@@ -126,7 +143,7 @@ func numbersOf(words []string) ([]int64, error) {
 
 func run(arguments []string) error {
 	if len(arguments) != 10 {
-		return fmt.Errorf("usage: load-go WORKLOAD ENDPOINT,... WORKERS TIMEOUT_MS PACE_MS SEED " +
+		return fmt.Errorf("usage: load-go [FLAGS] WORKLOAD ENDPOINT,... WORKERS TIMEOUT_MS PACE_MS SEED " +
 			"EPOCH_NS HISTORY CA_FILE HAS_USERS")
 	}
 	known, isKnown := workloads[arguments[0]]
@@ -153,7 +170,11 @@ func run(arguments []string) error {
 	}
 	var stops atomic.Bool
 	go func() {
-		io.Copy(io.Discard, os.Stdin)
+		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+			for _, w := range l.workers {
+				w.client.SetEndpoints(strings.Split(lines.Text(), ",")...)
+			}
+		}
 		stops.Store(true)
 	}()
 	l.run(func(w *worker) {
@@ -173,7 +194,8 @@ func run(arguments []string) error {
 }
 
 func main() {
-	if err := run(os.Args[1:]); err != nil {
+	flag.Parse()
+	if err := run(flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "load-go:", err)
 		os.Exit(1)
 	}

@@ -29,9 +29,14 @@ def as_tested(text):
 
 
 class Deployment:
+    timeout_s = 6 * WAIT_S  # of one script
+
+    def __init__(self, build=BUILD):
+        self.build = build
+
     def __enter__(self):
         self.world = subprocess.Popen(
-            [*UNSHARE, pathlib.Path(__file__).with_name("machine"), BUILD, "379" if IS_ROOT else "0"],
+            [*UNSHARE, pathlib.Path(__file__).with_name("machine"), self.build, "379" if IS_ROOT else "0"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, "PATH": PATH})
         assert self.world.stdout.readline() == b"ready\n"
         return self
@@ -40,12 +45,16 @@ class Deployment:
         print(self.call("tail -n 15 /srv/machines/*/lib/log")[1])  # shown if the test has failed
         self.world.communicate()
 
+    def command(self, script):
+        """Returns the command that runs a script in the operator's shell."""
+        pid = self.world.pid
+        return ["nsenter", f"--target={pid}", *([] if IS_ROOT else ["--user", "--preserve-credentials"]), "--net",
+                "--mount", f"--pid=/proc/{pid}/ns/pid_for_children", "env", f"PATH={PATH}", "HOME=/srv/home",
+                "bash", "-ec", f"cd; exec 2>&1\n{script}"]
+
     def call(self, script):
         """Returns the exit status and the output. The first command that fails ends the script."""
-        pid = self.world.pid
-        result = run(["nsenter", f"--target={pid}", *([] if IS_ROOT else ["--user", "--preserve-credentials"]), "--net",
-                      "--mount", f"--pid=/proc/{pid}/ns/pid_for_children", "bash", "-ec", f"cd; exec 2>&1\n{script}"],
-                     check=False, env={"PATH": PATH, "HOME": "/srv/home"}, timeout_s=6 * WAIT_S)
+        result = run(self.command(script), check=False, timeout_s=self.timeout_s)
         return result.returncode, result.stdout.decode()
 
     def take(self, step):

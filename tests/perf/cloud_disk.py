@@ -4,6 +4,7 @@ import collections
 import contextlib
 import ctypes
 import fcntl
+import functools
 import os
 import pathlib
 import subprocess
@@ -24,6 +25,7 @@ def is_available():
     return os.geteuid() == 0 and all(map(os.path.exists, ("/dev/fuse", LOOP_CONTROL)))
 
 
+@functools.cache  # the programs of earlier disks would stay behind, with copies of the mounts
 def make_mounts_private():
     """Otherwise any mount namespace that is created meanwhile would keep the disk busy, and its pages cached."""
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS) != 0:

@@ -2,13 +2,10 @@
 
 import pytest
 
-from harness import stores
-from harness.cluster import wait_until
+from harness.deployed_minio import ENDPOINT, PROXY, start_minio, start_proxy
 from harness.fixtures import machines  # noqa: F401
 from harness.pages import steps_of
 
-ENDPOINT = "http://10.9.9.9:9000"
-PROXY = "http://10.9.9.9:9443"
 MEMBERS = [f"10.0.0.{i}" for i in (1, 2, 3)]
 
 # Tries everything that destroys a file, and then hides what is left. `mc` goes on after a refusal.
@@ -60,21 +57,6 @@ test -n "$record"
 def fill_in(text):
     text = text.replace("https://minio:9443", PROXY).replace("holdfastctl apply prod", "holdfastctl apply --yes prod")
     return text.replace("credentials=aws.credentials", f"endpoint={PROXY}&credentials=bucket-members.credentials")
-
-
-def start_minio(world):
-    """It ends with the machines' namespace."""
-    program = stores.minio_program()
-    world.sh(f"""ln -s {program.with_name("mc")} /srv/bin
-        MINIO_BROWSER=off MINIO_UPDATE=off {program} server --address {ENDPOINT[7:]} /srv/minio >minio.log 2>&1 &""")
-    wait_until(lambda: world.call(f"mc alias set store {ENDPOINT} minioadmin minioadmin; mc admin user list store")[0] == 0,
-               "MinIO is not ready", stores.START_S)
-
-
-def start_proxy(world):
-    world.sh(f"cat >/srv/nginx.conf <<'END'\n{stores.proxy_configuration(ENDPOINT, 9443, '/srv')}\nEND\n"
-             f"{stores.nginx_program()} -e /srv/nginx.log -c /srv/nginx.conf >/srv/nginx.out 2>&1 &")
-    wait_until(lambda: world.call(f"curl -s {PROXY}")[0] == 0, "nginx is not ready", stores.START_S)
 
 
 @pytest.mark.parametrize("stolen, is_locked", [("members", True), ("pruner", True), ("members pruner", False)],

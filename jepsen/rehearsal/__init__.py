@@ -1,0 +1,1 @@
+"""The production rehearsal: see jepsen/rehearse."""
