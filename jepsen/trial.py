@@ -14,7 +14,6 @@ import sessions
 import timeline
 import users
 from clients import Clients
-from endurance import Usage
 from recovery import DisasterRecovery
 from harness.cluster import wait_until
 from testbed import TIMEOUT_S, Etcd, Holdfast, Testbed, hold_for
@@ -45,7 +44,6 @@ class Trial:
                                       *(self.recovery.flags if self.recovery else [])])
         if options.wan:
             self.testbed.network.spread(range(1, self.testbed.client_host), seed)
-        self.usage = Usage()
         self.events = []
         self.outages = []  # (begin, end) in seconds: some member may have been outside a healthy majority
         self.hashes = {}
@@ -127,8 +125,6 @@ class Trial:
         left = len(self.required)
         for names in self.plan():
             self.faults_run(names)
-            if self.options.endurance:
-                self.usage.sample(self.testbed, self.now_s())
             left -= len(names)
             if self.now_s() >= end_s and left <= 0:
                 return
@@ -148,8 +144,6 @@ class Trial:
         self.failures += [f"{j.workload}: {j.text}" for j in checked if j.verdict.isupper()]
         self.failures += [f"leaders: {' and '.join(names)} led in term {term}"
                           for term, names in self.testbed.duplicate_leaders().items()]
-        if self.options.endurance:
-            self.failures += self.usage.failures()
         return checked
 
     def witness_check(self):
@@ -197,7 +191,7 @@ class Trial:
             "seed": self.seed, "tls": self.config.has_secrets, "seconds": seconds,
             "go": [c.name for c in clients if c.is_go], "counts": counts, "events": self.events,
             "slowest_s": self.slowest_s, "hashes": self.hashes, "members": self.members(),
-            "zones": self.config.zones, "witness": self.witness_check(), "usage": self.usage.quarters(),
+            "zones": self.config.zones, "witness": self.witness_check(),
             "verdicts": self.check(clients), "failures": self.failures}
         return self.result
 

@@ -55,6 +55,13 @@ class Period:
         before_s, self.end_s = self.end_s, self.world.now_s()
         self.series[REQUESTS].append(count / (self.end_s - before_s))
 
+    def list_descriptors(self):
+        """For whoever has to explain a growth."""
+        with (self.world.directory / "descriptors").open("a") as file:
+            for host in self.world.members + self.world.standbys:
+                self.world.sh(f"ssh {host} 'ls -l /proc/$(</var/lib/pid)/fd; ss -tn' >descriptors")
+                file.write(f"== {host}, after {self.name}\n{(self.world.root / 'srv/home/descriptors').read_text()}")
+
     def quarter(self, name, number):
         """Requests come in bursts, which a median would ignore."""
         values = self.series[name]
@@ -62,14 +69,14 @@ class Period:
         return average(values[(number - 1) * len(values) // 4:number * len(values) // 4])
 
 
-def check(periods):
+def check(periods, last):
     """Yields a name, a verdict and an explanation for each resource. What survives a restart can also leak across
-    events, so the last period is compared with the first."""
-    first, last = periods[0], periods[-1]
+    events, so `last`, the last period before the restore, is also compared with the first."""
+    first = periods[0]
     is_short = any(period.end_s - period.begin_s < PERIOD_MIN_S for period in periods)
     for name in first.series:
         pairs = {f"after {period.name}": (period.quarter(name, 2), period.quarter(name, 4)) for period in periods}
-        pairs["from the first period to the last"] = first.quarter(name, 4), last.quarter(name, 4)
+        pairs[f"from {first.name} until after {last.name}"] = first.quarter(name, 4), last.quarter(name, 4)
         grown = [f"{old:.1f} to {new:.1f} {when}" for when, (old, new) in pairs.items() if new > GROWTH_MAX * old]
         text = f"grew: {', '.join(grown)}" if grown else f"flat in {len(periods)} periods"
         if is_short:

@@ -39,4 +39,5 @@ def test_flatness(rehearsal, first, last, seconds, verdict):
         made = object.__new__(rehearsal.usage.Period)
         vars(made).update(name=f"{values}", begin_s=0, end_s=seconds, series={"descriptors": values})
         return made
-    assert [result[1] for result in rehearsal.usage.check([period(first), period(last)])] == [verdict]
+    periods = [period(first), period(last)]
+    assert [result[1] for result in rehearsal.usage.check(periods, periods[-1])] == [verdict]

@@ -36,7 +36,7 @@ test-browser: have-test-browser ## the console and the example forum in headless
 
 # ---- jepsen/README.md ----
 
-.PHONY: jepsen jepsen-bin $(addprefix jepsen-,trials endurance etcd upgrade operator mutants)
+.PHONY: jepsen jepsen-bin $(addprefix jepsen-,trials rehearsal etcd upgrade operator mutants)
 
 JEPSEN_GO := $(addprefix $(B)/jepsen/,porcupine load-go)
 $(JEPSEN_GO): $(B)/jepsen/%: $(wildcard jepsen/porcupine/* jepsen/load-go/*)
@@ -52,17 +52,15 @@ JEPSEN_RUN = HOLDFAST_BUILD=$(B) jepsen/run --seed $(or $(SEED),1) --faults '$(F
 	--workloads '$(WORKLOADS)' --minutes $(if $(HOURS),$$((60 * $(HOURS))),10) $(if $(WAN),--wan)
 
 # FAULTS= and WORKLOADS= select among those of a trial.
-jepsen: jepsen-$(or $(MODE),trials) ## faults on real clusters: HOURS= WAN=1 MODE=endurance, etcd, upgrade, operator, mutants
+jepsen: jepsen-$(or $(MODE),trials) ## faults on real clusters: HOURS= WAN=1 MODE=rehearsal, etcd, upgrade, operator, mutants
 
 jepsen-trials: jepsen-bin
 	@$(JEPSEN_RUN)
 
-# One cluster for HOURS=2, whose memory, descriptors and disk use must stay flat.
-# This seed enables TLS, authentication, the archive, standbys and the Go client.
-jepsen-endurance: SEED  := 3
-jepsen-endurance: HOURS := 2
-jepsen-endurance: jepsen-bin
-	@$(JEPSEN_RUN) --endurance --nodes 3 --pace-ms 30
+# An old and busy cluster goes through the manual's procedures; needs root: HOURS=2 RELEASE=DIRECTORY.
+jepsen-rehearsal: HOURS := 2
+jepsen-rehearsal: have-rehearsal jepsen-bin
+	@HOLDFAST_BUILD=$(B) jepsen/rehearse --minutes $$((60 * $(HOURS))) $(RELEASE:%=--release %)
 
 # The trials with etcd, as a control.
 jepsen-etcd: jepsen-bin peers
