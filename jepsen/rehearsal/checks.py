@@ -9,6 +9,7 @@ from clients import CHECK, VERDICTS
 
 # The manual states "about 1 s": a segment is cut every second, and then has to be uploaded.
 RPO_S = 1.5
+SILENCE_MIN_S = 5  # the session workload writes every 4 s, and renews every 3.3 s
 RESTORE_JUMP = 1_000_000_000  # added to the revision
 LINE = re.compile(r"\{:type :(\w+), :f :([a-z-]+), :value (.*), :process (\d+), :time (\d+), :index \d+(?:, :revision (\d+))?")
 
@@ -69,7 +70,8 @@ def liveness(operations, periods, workers):
     for period in periods:
         seen = {(o.process, o.f) for o in operations if period.begin_s <= o.end_s <= period.end_s}
         if silent := {(process, f) for process in range(workers) for f in ("event", "renewed")} - seen:
-            return "VIOLATED", f"after {period.name}, these clients recorded no such thing: {sorted(silent)}"
+            verdict = "VIOLATED" if period.end_s - period.begin_s >= SILENCE_MIN_S else "inconclusive"
+            return verdict, f"after {period.name}, these clients recorded no such thing: {sorted(silent)}"
     return "valid", f"every client had events and renewals in each of {len(periods)} periods"
 
 
