@@ -1,6 +1,7 @@
 #include "server/daemon/reexec.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -11,7 +12,11 @@
 #include "base/assert.h"
 #include "base/exit_code.h"
 
-enum { SIGNAL_TO_MAIN = SIGUSR2 }; /* otherwise unused */
+enum {
+    SIGNAL_TO_MAIN = SIGUSR2, /* otherwise unused */
+    INHERITED_MAX = 1024,
+    RANGE_ON_EXEC = 1 << 2, /* CLOSE_RANGE_CLOEXEC, since Linux 5.11 */
+};
 
 static struct {
     const char *program;
@@ -20,6 +25,7 @@ static struct {
     struct sigaction on_pipe;
     struct rlimit files;
     bool has_files;
+    bool was_open[INHERITED_MAX];
 } initial;
 
 void reexec_init(const char *program, char **arguments)
@@ -35,10 +41,23 @@ void reexec_init(const char *program, char **arguments)
     IGNORE(sigprocmask(SIG_UNBLOCK, &to_main, &initial.blocked), "any mask is accepted");
     IGNORE(sigaction(SIGPIPE, NULL, &initial.on_pipe), "only a query");
     initial.has_files = getrlimit(RLIMIT_NOFILE, &initial.files) == 0;
+    for (int fd = 0; fd < INHERITED_MAX; fd++)
+        initial.was_open[fd] = fcntl(fd, F_GETFD) >= 0;
+}
+
+/* libcurl opens its sockets without close-on-exec. A flag may name a descriptor that we have
+ * inherited, such as /dev/fd/3, so those stay. */
+static void descriptors_mark(void)
+{
+    for (int fd = STDERR_FILENO + 1; fd < INHERITED_MAX; fd++)
+        if (!initial.was_open[fd])
+            IGNORE(fcntl(fd, F_SETFD, FD_CLOEXEC), "most are not open");
+    IGNORE(syscall(SYS_close_range, INHERITED_MAX, ~0U, RANGE_ON_EXEC), "they leak otherwise");
 }
 
 static _Noreturn void execute(void)
 {
+    descriptors_mark();
     if (initial.has_files)
         IGNORE(setrlimit(RLIMIT_NOFILE, &initial.files), "a higher limit is harmless");
     IGNORE(sigaction(SIGPIPE, &initial.on_pipe, NULL), "it was valid before");
