@@ -5,7 +5,7 @@
 name: holdfast
 
 x-member: &member
-  image: holdfast:1.0.0-rc.1
+  image: holdfast:1.0.0-rc.2
   read_only: true
   restart: on-failure
   healthcheck:

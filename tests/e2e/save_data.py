@@ -5,8 +5,8 @@
     NAME.frames                          peer messages of a running cluster
     NAME.schema                          the protobuf descriptors
 
-No format is frozen before 1.0.0: until then, run this with the name 1.0 after changing one. For each later release,
-add the name to test_old_data.py and to unit/rpc/peer/golden_test.c.
+The files named 1.0 are those of 1.0.0-rc.2. For each later release, add the name to test_old_data.py and to
+unit/rpc/peer/golden_test.c.
 """
 
 import contextlib

@@ -4,7 +4,7 @@
 # CC, AR, PKG_CONFIG, CPPFLAGS, CFLAGS, LDFLAGS and LDLIBS belong to the user, in the environment or on
 # the command line. The makefiles add to the ALL_ variables instead.
 
-VERSION := 1.0.0-rc.1
+VERSION := 1.0.0-rc.2
 # The installed programs. The tarball of a release also has the demo.
 PROGRAMS := holdfastd holdfastctl holdfast-bench
 
