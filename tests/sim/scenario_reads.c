@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "lease.pb-c.h"
+#include "maintenance.pb-c.h"
 #include "rpc.pb-c.h"
 #include "server/node/inspect.h"
 #include "tests/sim/scenario.h"
@@ -15,6 +16,18 @@ static void expect_new(struct scenario_run *s, const struct scenario_op *op)
                     scenario_host(s, op->node)->name, a->value);
 }
 
+/* The successor is elected at once, so the old leader has no reason yet to step down. */
+static void transfer_unnoticed(struct scenario_run *s, uint32_t old)
+{
+    uint32_t next = scenario_other(s, old, old);
+    scenario_advance(s, SCENARIO_HEARTBEAT_MS); /* the leader learns that `next` has caught up */
+    scenario_block(s, next, old);
+    scenario_block(s, scenario_other(s, old, next), old);
+    Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+    request.targetid = scenario_host(s, next)->member_id;
+    scenario_begin(s, old, "/etcdserverpb.Maintenance/MoveLeader", &request.base);
+}
+
 /* etcd 741: a deposed leader that did not know it yet served reads from its own state. Holdfast's
  * leader needs a quorum to confirm each round of reads. A partitioned leader never gets one, and a
  * paused leader learns of its successor when it tries. */
@@ -23,11 +36,15 @@ static void test_741(struct scenario_run *s)
     scenario_start(s);
     uint32_t old = scenario_leader(s);
     scenario_put(s, old, "key", "old");
-    bool is_pause = prng_below(&s->rng, 2);
-    if (is_pause && !scenario_has_failed(s))
+    enum { PAUSE, ISOLATE, TRANSFER, WAYS } way = prng_below(&s->rng, WAYS);
+    if (scenario_has_failed(s))
+        return;
+    if (way == PAUSE)
         sim_host_pause(scenario_host(s, old));
-    else
+    else if (way == ISOLATE)
         scenario_isolate(s, old);
+    else
+        transfer_unnoticed(s, old);
     scenario_advance(s, prng_below(&s->rng, SCENARIO_ELECTION_MS));
     struct scenario_op *early =
         scenario_begin_get(s, old, "key"); /* may return the earlier value */
@@ -36,7 +53,7 @@ static void test_741(struct scenario_run *s)
     struct scenario_op *reads[20];
     for (int i = 0; i < 20; i++) {
         reads[i] = scenario_begin_get(s, old, "key");
-        if (i == 10 && is_pause && !scenario_has_failed(s))
+        if (i == 10 && way == PAUSE && !scenario_has_failed(s))
             sim_host_resume(scenario_host(s, old));
         scenario_advance_us(s, prng_below(&s->rng, 2000));
     }

@@ -529,7 +529,7 @@ static void overtake_delete(struct scenario_run *s, uint32_t node, int64_t lease
                     "the revision decreased");
     struct scenario_op *get = scenario_begin_get(s, node, "k1999"); /* deleted last */
     scenario_advance(s, 1);
-    struct scenario_op *put = scenario_begin_put(s, node, "k0001", "new");
+    struct scenario_op *put = scenario_begin_put(s, node, "k1998", "new");
     scenario_expect(s, scenario_await(s, del)->is_ok, "the delete failed: %s", del->response.text);
     scenario_expect(s, del->response.revision < revision,
                     "the delete is not ordered before the put");
@@ -537,7 +537,7 @@ static void overtake_delete(struct scenario_run *s, uint32_t node, int64_t lease
                     "a deleted key was read");
     scenario_expect(s, scenario_await(s, put)->is_ok && put->response.revision == revision + 1,
                     "the put to a deleted key failed: %s", put->response.text);
-    scenario_expect(s, scenario_get(s, node, "k0001").version == 1,
+    scenario_expect(s, scenario_get(s, node, "k1998").version == 1,
                     "the key was not deleted before the put");
 }
 
