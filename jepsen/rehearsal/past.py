@@ -5,6 +5,7 @@ clock is preloaded, which a static release does not allow, so the past always ru
 
 import re
 import struct
+import time
 
 from harness.cluster import BUILD
 from harness.deployed_minio import PROXY
@@ -14,6 +15,7 @@ YEAR_S = 365 * DAY_S
 # The day of log is dated within this time, so that no base backup is due before the final restore has replayed it.
 LOG_AGE_MAX_S = 21 * 3600
 HEARTBEAT_S = 5
+SCAN_S = 80  # the leader scans the repository every minute, up to its replication slot
 ARCHIVE = "/srv/backup/prod"
 CONTEXT = "--cacert prod/operator/ca.crt --cert prod/operator/root.crt --key prod/operator/root.key"
 DATA = "data/"
@@ -61,6 +63,7 @@ def live_through_a_year(world, options):
     # As the nightly job would have, this removes the old log. It keeps every base backup.
     set_back(world, log_age_s - 60)
     world.sh("holdfastctl put days-left none; holdfastctl backup mark loaded --keys prod/operator/members.keys")
+    time.sleep(SCAN_S)  # or the leader would miss the segment that it last saw, and take another base backup
     world.sh("holdfastctl backup prune --force --window 1s --days 366")
     hours = -(-options.log_s // 3600)
     for left in reversed(range(hours)):
