@@ -134,8 +134,9 @@ def has_absorbed(connection, token, accepted):
             and connections(connection, token, "open") <= limit - limit // 16)
 
 
-@pytest.mark.parametrize("attacker", ["anonymous", "mallory"])
+# All anonymous attacks come first. After one of mallory's, the member may no longer lead, or be about to hand over.
 @pytest.mark.parametrize("name", ATTACKS)
+@pytest.mark.parametrize("attacker", ["anonymous", "mallory"])
 def test_attack(node, name, attacker):
     root = login(node, "root")
     token = login(node, attacker).encode() if attacker in PASSWORDS else b"none"
