@@ -139,6 +139,9 @@ static void on_job_done(struct repository_job *job, bool ok)
     }
     r->job_ms = io_now_ms(job->options.io) - job->began_ms;
     r->lease_ms = r->successor.wait_ms;
+    /* A renewal takes fewer requests than this job, but the lease must last until the next ends. */
+    if (r->lease_ms > 0 && 2 * r->job_ms >= r->lease_ms)
+        check_end(r, READINESS_UNWRITABLE, "the repository is too slow for --backup-lease");
 }
 
 static void check_begin(struct readiness *r, uint64_t now_ms)

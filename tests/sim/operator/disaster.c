@@ -340,6 +340,17 @@ static void test_stated_loss(struct scenario_run *s)
     world_close(w);
 }
 
+/* The standbys could be promoted, but each lease would expire before it was obtained. */
+static void test_slow_lease(struct scenario_run *s)
+{
+    struct world *w = world_open(
+        s, &(struct world_shape){ .sizes = { 1, 1, 1 }, .has_lease = true, .lookup_ms = 3000 });
+    world_fault_set(world_site(w, 1), WORLD_SLOW);
+    world_fault_set(world_site(w, 2), WORLD_SLOW);
+    disaster_try(w, 0, HEALTH_DISASTER_REGION, &s->rng);
+    world_close(w);
+}
+
 static void advance(void *owner, uint64_t for_ms)
 {
     world_advance(owner, for_ms);
@@ -372,5 +383,7 @@ const struct scenario scenarios_of_disasters[] = {
       test_fatal_disasters, .nodes = 7, .backup = ARCHIVE_ONLY },
     { "disaster-loss-is-stated", "a failover loses no more than the assessment has said",
       test_stated_loss, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "disaster-with-a-slow-lease", "a standby that could not keep the lease is not ready",
+      test_slow_lease, .nodes = 3, .backup = ARCHIVE_ONLY },
     { 0 },
 };
