@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 
-enum { FD_BASE = 1000, NAMES_MAX = 64, STATES_MAX = 64, FDS_MAX = 1 << 16 };
+enum { FD_BASE = 1000, NAMES_MAX = 64, STATES_MAX = 64, FDS_MAX = 1 << 22 };
 
 enum sector_state {
     SECTOR_CLEAN,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/archiver/order.h"
 #include "tests/sim/operator/world.h"
 
 enum {
@@ -153,12 +154,23 @@ static bool serves_primary(const struct world_host *h)
     return h->host->daemon && o->writes[h->acked].cluster == o->primary;
 }
 
-/* Members of the primary that are still catching up lose nothing by this. */
+static bool is_unfencing(struct world *w)
+{
+    WORLD_EACH (h, w)
+        if (has_leader(h) && node_succession(sim_host_node(h->host))->fence.is_lift_requested)
+            return true;
+    return false;
+}
+
+/* Members of the primary that are still catching up lose nothing by this. No member is demoted
+ * until an abandoned `unfence` has lapsed. */
 static void others_demote(struct world *w)
 {
     WORLD_EACH (h, w)
         if (!serves_primary(h) && !(h->is_enabled && h->flags.follows))
             world_start(h, (struct world_flags){ .follows = true });
+    for (uint32_t ms = 0; ms < ORDER_TTL_MS && is_unfencing(w); ms += DEMOTION_MS)
+        world_advance(w, DEMOTION_MS);
     world_advance(w, DEMOTION_MS);
 }
 
