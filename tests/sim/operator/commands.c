@@ -56,6 +56,8 @@ struct tool_result command_promote(struct world_host *h, struct promote_flags fl
     oracle_permit(o, PERMIT_PROMOTION, h->host->index, 0);
     if (flags.without_archive)
         oracle_permit(o, PERMIT_REWIND, h->host->index, 0);
+    if (h->fault == WORLD_SLOW)
+        oracle_permit(o, PERMIT_SLOW_READ, h->host->index, o->archived);
     if (flags.instead_of)
         oracle_permit(o, PERMIT_SUPERSEDE, h->host->index, archive_current(h->world).number);
     o->keeps_revisions |= flags.keeps_revisions;

@@ -22,13 +22,14 @@
  *   that has never reached the repository may not write at all.
  * - A forced or promoted cluster that has not reached the repository may reuse revisions, and its
  *   writes disappear with its disks. --keep-revisions may reuse revisions too.
+ * - A promotion through a slow repository may lack what a live primary archives meanwhile.
  * - A rollback of the repository may lose earlier writes of other clusters than the final one. If
  *   it removes a timeline record, new primaries need no reason, former ones may return twice,
  *   revisions may be reused, leases no longer apply, and writes may disappear with their disks.
  *   A cluster that is then bootstrapped is unrelated to those whose records were removed,
  *   and neither fences the other (I13) or lists its writes.
  * - A `standby lost` that fails may omit unarchived writes of a cluster whose member has since been
- *   wiped or forced, and anything after a prune has removed a base backup.
+ *   wiped, forced or removed by a forced one, and anything after a prune has removed a base backup.
  *
  * Owner:  the world (embedded).
  * Errors: a violation fails the run (sim_fail). */
@@ -78,7 +79,7 @@ struct oracle_cluster {
     uint64_t healthy_us; /* of its last write with a healthy repository */
     uint64_t live_us;    /* since when such writes have not paused */
     uint64_t wiped_us;   /* when one of its hosts last lost its disk */
-    uint64_t forced_us;  /* when one of them was last forced */
+    uint64_t forced_us;  /* when one of them was last forced, or removed by a forced one */
     uint64_t erased_us;  /* when a rollback first removed its timeline record; 0: never */
     uint32_t returns;    /* how often it may still become the primary again */
     struct oracle_timeline timeline;
@@ -88,6 +89,7 @@ enum oracle_permit_kind {
     PERMIT_PROMOTION,  /* supersedes a live cluster */
     PERMIT_RECOVERY,   /* a restore or forced restart */
     PERMIT_REWIND,     /* gives up archived writes */
+    PERMIT_SLOW_READ,  /* of the archive, by a promotion; `value` is what was archived by then */
     PERMIT_SUPERSEDE,  /* `value` is a timeline's number */
     PERMIT_START_OVER, /* `value` is a history ID */
 };
@@ -144,8 +146,9 @@ void oracle_on_ack(struct oracle *o, const struct oracle_ack *ack);
 /* ---- the operator ---- */
 
 void oracle_permit(struct oracle *o, enum oracle_permit_kind kind, uint32_t host, uint64_t value);
-/* Whether such a permit may still take effect. */
 void oracle_on_force(struct oracle *o, uint32_t host);
+/* The host has exited, because a forced member has removed it. */
+void oracle_on_removal(struct oracle *o, uint32_t host);
 void oracle_on_wipe(struct oracle *o, uint32_t host);
 /* `current` is the number of the newest timeline record that remains. */
 void oracle_on_rollback(struct oracle *o, bool loses_records, uint32_t current);

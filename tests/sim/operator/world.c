@@ -154,6 +154,8 @@ static void exit_handle(struct world_host *h)
         return;
     tally_add(&h->world->tally, "holdfastd: exit code %d", (int)code);
     h->is_enabled = false;
+    if (code == EXIT_CODE_REMOVED)
+        oracle_on_removal(&h->world->oracle, host->index);
     if (code == EXIT_CODE_IO || code == EXIT_CODE_CORRUPT)
         sim_fail(host->sim, "%s has a healthy disk, but says: %s", host->name,
                  host->exit_text.message);
