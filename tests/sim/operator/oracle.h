@@ -27,7 +27,8 @@
  *   it removes a timeline record, new primaries need no reason, former ones may return twice,
  *   revisions may be reused, leases no longer apply, and writes may disappear with their disks.
  *   A cluster that is then bootstrapped is unrelated to those whose records were removed,
- *   and neither fences the other (I13) or lists its writes.
+ *   and neither fences the other (I13) or lists its writes. A `standby lost` that fails may omit
+ *   the writes of a cluster whose record was removed.
  * - A `standby lost` that fails may omit unarchived writes of a cluster whose member has since been
  *   wiped, forced or removed by a forced one, and anything after a prune has removed a base backup.
  *

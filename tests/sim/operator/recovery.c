@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #include "server/archiver/order.h"
+#include "server/cluster/forming.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/operator/world.h"
 
 enum {
@@ -174,6 +176,17 @@ static void others_demote(struct world *w)
     world_advance(w, DEMOTION_MS);
 }
 
+/* Such a cluster serves but does not archive (I13). Its remedy is a repository of its own, which
+ * the simulator lacks. */
+static bool is_unrelated_to_archive(struct world *w)
+{
+    const struct timeline_record current = archive_current(w);
+    WORLD_EACH (h, w)
+        if (w->oracle.has_lost_records && current.number > 0 && serves_primary(h))
+            return node_history(sim_host_node(h->host)).id != current.history;
+    return false;
+}
+
 /* Returns false if another cluster has become the primary meanwhile. */
 static bool archive_await(struct world *w)
 {
@@ -184,6 +197,8 @@ static bool archive_await(struct world *w)
         if (w->oracle.primary != primary || !oracle_is_live(&w->oracle, 0))
             return false;
         if (oracle_includes(&w->oracle, archive_drill(w), write))
+            return true;
+        if (ms >= ARCHIVE_MS && exempt_if(is_unrelated_to_archive(w), EXEMPT_UNRELATED_ARCHIVE))
             return true;
         scenario_expect(w->run, ms < ARCHIVE_MS, "write %u cannot be restored", write);
         world_advance(w, DRILL_MS);
