@@ -330,7 +330,7 @@ static void test_yield(struct scenario_run *s)
     expect_exit(s, FIRST, "yields");
     scenario_isolate(s, FIRST);
     start(s, FIRST);
-    expect_waiting(s, FIRST, "not a member of the cluster yet");
+    expect_waiting(s, FIRST, "has not yet confirmed this data directory");
     expect_real_cluster(s);
 }
 

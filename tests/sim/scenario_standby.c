@@ -351,7 +351,7 @@ static void promote(struct scenario_run *s, uint32_t node)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     const struct node_debug_state *w = sim_host_inspect(scenario_host(s, node));
-    if (!w || w->state->applied.term >= FIRST_TERM)
+    if (!w || w->status.term >= FIRST_TERM) /* the request would supersede the winner */
         return;
     request.promotes = true;
     scenario_begin(s, node, "/holdfastpb.Operations/Standby", &request.base);
