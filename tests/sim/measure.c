@@ -122,7 +122,9 @@ static uint64_t failover_us(const struct loss *loss, uint64_t seed, bool is_trac
     uint64_t rounds = WARM_UP_ROUNDS + prng_below(&s.rng, 2 * SCENARIO_HEARTBEAT_MS);
     for (uint64_t i = 0; i < (loss->is_distant ? rounds / 4 : rounds); i++)
         write_round(&w);
-    scenario_advance_us(&s, prng_below(&s.rng, WRITE_EACH_US) + (is_idle ? allowed_us : 0));
+    /* The members write once more, about a second after the last request. */
+    uint64_t rest_us = is_idle ? 2 * allowed_us + 2000000 : 0;
+    scenario_advance_us(&s, prng_below(&s.rng, WRITE_EACH_US) + rest_us);
     w.leader = scenario_leader(&s);
     w.lost_us = s.sim->now_us;
     uint64_t term = scenario_term(&s);
