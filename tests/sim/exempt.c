@@ -44,7 +44,8 @@ static const char *const texts[EXEMPT_KINDS] = {
     [EXEMPT_ORACLE_RECOVERY_POINT] = "oracle: the recovery point was not enforced after a rollback",
     [EXEMPT_ORACLE_REVISION] = "oracle: a revision was reused",
     [EXEMPT_ORACLE_VANISHED] = "oracle: `standby lost` omitted a lost write",
-    [EXEMPT_UNRELATED_ARCHIVE] = "operator: the repository was left to an unrelated cluster",
+    [EXEMPT_UNRELATED_ARCHIVE] =
+        "operator: a cluster that is unrelated to the archive kept serving",
 };
 
 struct counts {

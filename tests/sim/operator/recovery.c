@@ -176,15 +176,19 @@ static void others_demote(struct world *w)
     world_advance(w, DEMOTION_MS);
 }
 
-/* Such a cluster serves but does not archive (I13). Its remedy is a repository of its own, which
- * the simulator lacks. */
-static bool is_unrelated_to_archive(struct world *w)
+/* Whether a cluster of another history than the archive's still serves, which I13 allows. Its
+ * remedy is a repository of its own, which the simulator lacks. */
+static bool unrelated_cluster_serves(struct world *w)
 {
     const struct timeline_record current = archive_current(w);
-    WORLD_EACH (h, w)
-        if (w->oracle.has_lost_records && current.number > 0 && serves_primary(h))
-            return node_history(sim_host_node(h->host)).id != current.history;
-    return false;
+    bool serves = false;
+    WORLD_EACH (h, w) {
+        const struct node *node = sim_host_node(h->host);
+        serves |= has_leader(h) && node_succession(node)->fence.index == 0 &&
+                  node_history(node).id != current.history;
+    }
+    return exempt_if(serves && w->oracle.has_lost_records && current.number > 0,
+                     EXEMPT_UNRELATED_ARCHIVE);
 }
 
 /* Returns false if another cluster has become the primary meanwhile. */
@@ -198,7 +202,7 @@ static bool archive_await(struct world *w)
             return false;
         if (oracle_includes(&w->oracle, archive_drill(w), write))
             return true;
-        if (ms >= ARCHIVE_MS && exempt_if(is_unrelated_to_archive(w), EXEMPT_UNRELATED_ARCHIVE))
+        if (ms >= ARCHIVE_MS && unrelated_cluster_serves(w))
             return true;
         scenario_expect(w->run, ms < ARCHIVE_MS, "write %u cannot be restored", write);
         world_advance(w, DRILL_MS);
@@ -231,9 +235,10 @@ static bool writes_account(struct world *w)
 void recovery_finish(struct world *w)
 {
     world_heal(w);
-    uint32_t rounds = 0;
-    do
+    for (uint32_t round = 0; round < ROUNDS_MAX; round++) {
         cluster_recover(w);
-    while (!w->sim->has_failed && !(archive_await(w) && writes_account(w)) &&
-           scenario_expect(w->run, ++rounds < ROUNDS_MAX, "no cluster stays the primary"));
+        if (w->sim->has_failed || (archive_await(w) && writes_account(w)))
+            return;
+    }
+    scenario_expect(w->run, unrelated_cluster_serves(w), "no cluster stays the primary");
 }
