@@ -71,7 +71,8 @@ def texts(page, selector):
 
 def dot_colors(page):
     """Returns the color in which each member's dot is drawn, as the name of a state."""
-    return page.run("""[...document.querySelectorAll('.stacks .dot')].map((dot) => ['good', 'warn', 'bad', 'quiet'].find((name) => {
+    return page.run("""[...document.querySelectorAll('[aria-labelledby=members-title] .dot')]
+      .map((dot) => ['good', 'warn', 'bad', 'quiet'].find((name) => {
         const sample = document.body.appendChild(document.createElement('i'));
         sample.className = name;
         const isSame = getComputedStyle(sample).color === getComputedStyle(dot, '::before').backgroundColor;
@@ -110,7 +111,7 @@ def test_heading_shows_fault_tolerance(page):
         node, *others = cluster.start().nodes
         page.open(console(node))
         page.shows("h1", "Healthy: tolerates 1 failure")
-        assert page.run("document.querySelectorAll('table.stacks tbody tr').length") == 3
+        assert page.run("document.querySelectorAll('[aria-labelledby=members-title] tbody tr').length") == 3
         others[0].kill()
         page.shows("h1", "Degraded: one more failure loses quorum")
         page.wait_for("document.querySelector('.findings').innerText.includes('n2 is down')")

@@ -31,7 +31,7 @@ test-kubernetes: have-test-kubernetes image ## the Helm chart and kubeadm, on re
 	@HOLDFAST_BUILD=$(B) tests/kubernetes/run tests/kubernetes/$(T)
 
 test-browser: have-test-browser ## the console and the example forum in headless Chromium: T=FILE
-	+@$(BUILD) binaries
+	+@$(BUILD) e2e-bin
 	@$(PYTEST) tests/browser/$(T)
 
 # ---- jepsen/README.md ----
