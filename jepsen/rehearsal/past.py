@@ -12,7 +12,7 @@ from harness.deployed_minio import PROXY
 
 DAY_S = 24 * 3600
 YEAR_S = 365 * DAY_S
-# The day of log is dated within this time, so that no base backup is due before the final restore has replayed it.
+# The day of log is dated within this time, so that no base backup is due before the standbys have replayed it.
 LOG_AGE_MAX_S = 21 * 3600
 HEARTBEAT_S = 5
 SCAN_S = 80  # the leader scans the repository every minute, up to its replication slot
