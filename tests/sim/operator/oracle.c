@@ -335,7 +335,8 @@ static bool may_vanish(const struct oracle *o, const struct oracle_write *w, boo
         return true;
     bool is_wiped = w->cluster->wiped_us > w->sent_us; /* the response may have been under way */
     bool is_forced = w->cluster->forced_us > w->sent_us;
-    bool has_lost_record = o->has_lost_records && w->cluster->timeline.number == 0;
+    bool has_lost_record =
+        o->has_lost_records && w->cluster->primary_us != 0 && w->cluster->timeline.number == 0;
     if (!is_complete)
         return o->is_pruned || has_lost_record || (!w->is_archived && (is_wiped || is_forced));
     return (!w->is_recorded || o->has_lost_records) && is_wiped;
