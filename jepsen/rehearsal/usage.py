@@ -6,7 +6,7 @@ import os
 import re
 import statistics
 
-# From the second quarter of a period to the fourth; in the first, the caches and the log fill up.
+# From the second quarter of a period to the fourth; the first still shows the event.
 GROWTH_MAX = 1.15
 # A shorter period says more about the last event than about a trend.
 PERIOD_MIN_S = 240
@@ -70,15 +70,19 @@ class Period:
 
 
 def check(periods, last):
-    """Yields a name, a verdict and an explanation for each resource. What survives a restart can also leak across
-    events, so `last`, the last period before the restore, is also compared with the first."""
-    first = periods[0]
+    """Yields a name, a verdict and an explanation for each resource.
+
+    The end of the first period sets the normal level, and a return to it is not growth: after a restart, the memtables
+    take most of a period to fill, and the store reuses the pages that it has returned to the file system. What survives
+    a restart can also leak across events, so `last`, the last period before the restore, must be at that level too."""
+    first, *later = periods
     is_short = any(period.end_s - period.begin_s < PERIOD_MIN_S for period in periods)
     for name in first.series:
-        pairs = {f"after {period.name}": (period.quarter(name, 2), period.quarter(name, 4)) for period in periods}
-        pairs[f"from {first.name} until after {last.name}"] = first.quarter(name, 4), last.quarter(name, 4)
+        normal = first.quarter(name, 4)
+        pairs = {f"after {period.name}": (max(normal, period.quarter(name, 2)), period.quarter(name, 4)) for period in later}
+        pairs[f"from {first.name} until after {last.name}"] = normal, last.quarter(name, 4)
         grown = [f"{old:.1f} to {new:.1f} {when}" for when, (old, new) in pairs.items() if new > GROWTH_MAX * old]
-        text = f"grew: {', '.join(grown)}" if grown else f"flat in {len(periods)} periods"
+        text = f"grew: {', '.join(grown)}" if grown else f"flat in {len(later)} periods"
         if is_short:
             yield name, "inconclusive", f"periods under {PERIOD_MIN_S} s show no trend; {text}"
         else:

@@ -30,14 +30,14 @@ def test_writes(rehearsal, found, verdict):
     assert rehearsal.checks.writes(history, DISASTER, FINAL_S)[0] == verdict
 
 
-@pytest.mark.parametrize("first, last, seconds, verdict", [
-    ([1, 10, 11, 11], [1, 10, 10, 10], 600, "valid"), ([10, 10, 11, 12], [10] * 4, 600, "VIOLATED"),
+@pytest.mark.parametrize("middle, last, seconds, verdict", [
+    ([1, 10, 11, 11], [1, 5, 8, 10], 600, "valid"), ([10, 10, 11, 12], [10] * 4, 600, "VIOLATED"),
     ([10] * 4, [12] * 4, 600, "VIOLATED"), ([10] * 4, [10] * 4, 10, "inconclusive"),
 ], ids=["flat", "within-a-period", "across-events", "too-short"])
-def test_flatness(rehearsal, first, last, seconds, verdict):
+def test_flatness(rehearsal, middle, last, seconds, verdict):
     def period(values):
         made = object.__new__(rehearsal.usage.Period)
         vars(made).update(name=f"{values}", begin_s=0, end_s=seconds, series={"descriptors": values})
         return made
-    periods = [period(first), period(last)]
+    periods = [period([1, 5, 10, 10]), period(middle), period(last)]
     assert [result[1] for result in rehearsal.usage.check(periods, periods[-1])] == [verdict]
