@@ -5,6 +5,7 @@
 #include "server/cluster/conflict.h"
 #include "server/cluster/forming.h"
 #include "server/standby/internal.h"
+#include "state/members/epoch.h"
 
 enum {
     DIAL_TTL_MS = 2000, /* several times the longest interval between connection attempts */
@@ -50,9 +51,11 @@ bool rejoin_turn(struct standby *s, uint64_t now_ms)
     }
     LOG_WARNF("the current cluster expects a member at this standby's peer URL; rejoining it",
               log_id("member", dial->to_member_id));
+    const struct node_status own = node_status(config->node);
     const struct lifecycle_event event = {
         .kind = EVENT_ASSIGNED,
-        .assigned = { node_status(config->node).cluster_id, dial->to_member_id, dial->history },
+        .assigned = { own.cluster_id, dial->to_member_id, dial->history },
+        .is_prefix = epoch_of(node_log_term(config->node, own.last_index)) == dial->epoch,
     };
     node_leave(config->node, &event, EXIT_CODE_IO, "joining the cluster");
     return true;

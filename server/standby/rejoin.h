@@ -7,10 +7,14 @@
  * repository shows as current. A superseded cluster fails the last test even if it does not know
  * yet, and a promotion expects no particular disk of the standbys that it still waits for.
  *
- * It then sets the copy aside, and restarts as a blank member under the ID that was dialled. That
- * member cannot vote (I7a), and is replaced like any other (server/cluster/blank.h). If its cluster
- * goes away first, it restarts, which makes it a standby again (server/daemon/startup.c). Each
- * round trip thus takes a leader that appears and then stays away.
+ * It then restarts as a blank member under the ID that was dialled. That member cannot vote (I7a),
+ * and is replaced like any other (server/cluster/blank.h). If its cluster goes away first, it
+ * restarts, which makes it a standby again (server/daemon/startup.c). Each round trip thus takes a
+ * leader that appears and then stays away.
+ *
+ * The copy is deleted to make room for the leader's snapshot, if its last entry is of the cluster's
+ * epoch: a standby gets only committed entries, so the cluster has them all. Any other copy is set
+ * aside.
  *
  * Owner:    the role manager has a rejoin_wait in place. The standby needs no state of its own.
  * Thread:   the loop's. */

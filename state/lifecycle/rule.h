@@ -47,6 +47,7 @@ struct lifecycle_event {
     struct former_cluster former;    /* EVENT_YIELDED, EVENT_REMOVED and EVENT_EXCLUDED */
     bool was_joining; /* EVENT_REMOVED: the leader gave up on this node while it was down */
     bool is_archived; /* EVENT_COPIED: the archive has all writes of the old directory */
+    bool is_prefix; /* EVENT_ASSIGNED: that cluster has all of a standby's log, so it is deleted */
 };
 
 enum lifecycle_action {

@@ -37,7 +37,13 @@ static int switch_commit(struct io *io, const char *member_dir, const struct tra
     if (err == 0)
         err = directory_create(io, path);
     next->staging = STAGING_COMMITTED;
-    return err == 0 ? record_save_in(io, AT_FDCWD, path, next) : err;
+    if (err == 0)
+        err = record_save_in(io, AT_FDCWD, path, next);
+    if (err == 0 && event->is_prefix) {
+        old->state = STATE_EMPTY; /* the switch deletes a blank directory */
+        IGNORE(record_save_in(io, AT_FDCWD, member_dir, old) != 0, "then it is set aside");
+    }
+    return err;
 }
 
 int lifecycle_commit(struct io *io, const char *member_dir, const struct transition *t,

@@ -82,8 +82,7 @@ def test_a_promoted_member_rejoins_under_a_new_id(promoted):
     wait_healthy(promoted)
     new_id = member_id(node)
     assert new_id != old_id and has_value(node, "key", "new")
-    [copy] = copies(node)
-    assert (copy / "snap").is_dir() and node.log.count(REJOINS) == 1
+    assert not copies(node) and node.log.count(REJOINS) == 1
     node.kill()
     node.start().wait_ready()
     holdfastctl(node.endpoint, "put", "key", "after")

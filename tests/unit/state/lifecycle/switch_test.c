@@ -160,6 +160,21 @@ Test(lifecycle_switch, a_conversion_starts_over_since_etcd_may_have_run_again)
     fake_io_free(fake);
 }
 
+Test(lifecycle_switch, a_copy_is_deleted_only_if_the_cluster_has_all_of_it)
+{
+    for (int is_prefix = 0; is_prefix <= 1; is_prefix++) {
+        const struct switch_case c = { STATE_STANDBY, EVENT_ASSIGNED, !is_prefix };
+        const struct lifecycle_event event = { .kind = c.event, .is_prefix = is_prefix };
+        const struct transition *t = disk_create(&c, 1, true);
+        cr_assert_eq(lifecycle_commit(io, "member", t, &event, &record), 0);
+        cr_assert_eq(lifecycle_start(io, "member", &record), 0);
+        cr_assert(record.state == STATE_ADMITTED && !has_old_data("member"));
+        cr_assert(has_old_data("member.old-1") == c.keeps_old &&
+                  exists("member.old-1") == c.keeps_old);
+        fake_io_free(fake);
+    }
+}
+
 Test(lifecycle_switch, old_data_survives_the_deletion_of_its_successor)
 {
     disk_create(&(struct switch_case){ STATE_STANDBY, EVENT_COPIED, true }, 1, true);
