@@ -186,6 +186,8 @@ static bool removal_run(struct merge *m, const struct catalog *c, uint64_t befor
     before_index = min_u64(before_index, m->removable_index);
     m->removed_index = max_u64(from_index, before_index);
     m->removable_index = m->next_index[MERGE_LEVELS - 1];
+    if (m->keeps_copies)
+        return true;
     for (size_t i = 0; i < c->segment_count && repository_may_remove(c->repository); i++) {
         const struct path_log file = c->segments[i].file;
         if (file.last_index >= from_index && file.last_index < before_index &&

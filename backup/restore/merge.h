@@ -27,6 +27,7 @@ enum { MERGE_FANOUT = 64, MERGE_LEVELS = 2 };
 struct merge {
     struct timeline_id timeline;
     size_t fanout;
+    bool keeps_copies; /* the caller sets this if it knows that a removal would be refused */
     uint64_t next_index[MERGE_LEVELS]; /* each level is finished before this entry */
     uint64_t removed_index;            /* so is the removal of copies */
     uint64_t removable_index;          /* where the next removal ends */

@@ -33,5 +33,6 @@ void bundler_turn(struct archive *a, uint64_t now_ms)
     b->segments = a->counters.segments;
     b->bundle_before = slot->index;
     b->remove_before = s->expected.since.first_index; /* the next scan counts those after it */
+    b->merge.keeps_copies = a->chain.has_refused_removal;
     repository_job_begin(&b->job, round_run, on_round);
 }

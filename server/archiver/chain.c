@@ -488,6 +488,7 @@ static void on_checked(struct repository_job *job, bool ok)
     struct chain_term *t = &a->chain.now;
     const struct chain_check *c = &a->chain.check;
     uint64_t now_ms = io_now_ms(a->options.io);
+    a->chain.has_refused_removal = job->repository && !repository_may_remove(job->repository);
     if (archive_leader_term(a) != c->term)
         return;
     if (c->may_have_stored)

@@ -115,6 +115,7 @@ struct chain {
     uint64_t led_ms;        /* when this member last knew of a leader */
     uint64_t outage_ms;     /* when it started, or last had been without a leader for long */
     bool has_served_as_follower;
+    bool has_refused_removal; /* of an old heartbeat, which spares the bundler a costly attempt */
     struct request request;
     uint8_t command[SUCCESSION_COMMAND_BYTES_MAX];
     bool is_submitting;

@@ -66,6 +66,7 @@ struct fake_repository {
     struct object *objects; /* sorted by name */
     size_t count;
     size_t capacity;
+    bool has_segment_removal;
     struct object *gone; /* removed since the last rollback */
     size_t gone_count;
     size_t gone_capacity;
@@ -142,6 +143,11 @@ void fake_repository_traits_draw(struct fake_repository *v)
     t->members_may_remove = prng_below(&rng, 2) == 0;
     sim_trace_line(v->sim, "repository: %u days old, %u us per request, fanout %zu, removal %d",
                    (unsigned)days, t->request_us, t->bundle_fanout, t->members_may_remove);
+}
+
+bool fake_repository_has_segment_removal(const struct fake_repository *v)
+{
+    return v->has_segment_removal;
 }
 
 size_t fake_repository_bundle_fanout(const struct fake_repository *v)
@@ -482,6 +488,7 @@ static enum repository_err kind_remove(struct repository *r, const char *name)
 {
     struct fake_repository *v = fake_repository_of(r);
     request_charge(r, name, 1);
+    v->has_segment_removal |= strstr(name, "/log/") != NULL;
     if (!((const struct handle *)r)->may_remove)
         return repository_fail(r, REPOSITORY_E_DENIED, "%s: members may not remove files", name);
     if (call_fails(r, FAIL_ONE_IN))

@@ -43,6 +43,9 @@ void fake_repository_traits_set(struct fake_repository *fake_repository,
 void fake_repository_traits_draw(struct fake_repository *fake_repository);
 size_t fake_repository_bundle_fanout(const struct fake_repository *fake_repository);
 
+/* Whether anyone has asked it to remove a log segment, even in vain. */
+bool fake_repository_has_segment_removal(const struct fake_repository *fake_repository);
+
 /* Holds a tool's handle to A1, like those of all hosts. `reader` (borrowed) is for messages. */
 void fake_repository_meter(struct repository *repository, const char *reader);
 

@@ -120,18 +120,24 @@ static void test_five_years(struct scenario_run *s)
 
 /* ---- bundling ---- */
 
-/* A leader that misses a segment closes the supposed gap with a base backup. */
-static void test_bundled_log(struct scenario_run *s)
+enum { SECONDS = 4 * ARCHIVE_SCAN_MS / 1000 };
+
+static void segments_write(struct scenario_run *s)
 {
-    enum { SECONDS = 4 * ARCHIVE_SCAN_MS / 1000 };
-    struct fake_repository *v = s->sim->fake_repository;
-    fake_repository_traits_set(v, old_repository);
-    fake_repository_heal(v);
-    scenario_start(s);
     for (int i = 0; i < SECONDS; i++) {
         scenario_put(s, scenario_leader(s), "key", "value");
         scenario_advance(s, 1000);
     }
+}
+
+/* A leader that misses a segment closes the supposed gap with a base backup. */
+static void test_bundled_log(struct scenario_run *s)
+{
+    struct fake_repository *v = s->sim->fake_repository;
+    fake_repository_traits_set(v, old_repository);
+    fake_repository_heal(v);
+    scenario_start(s);
+    segments_write(s);
     scenario_expect(s, fake_repository_name(v, "/log/", SECONDS / 2).text[0] == '\0',
                     "the leader has not removed the segments that it has bundled");
     scenario_expect(s, fake_repository_bases(v) == 1, "the leader took a removal for a loss");
@@ -139,10 +145,28 @@ static void test_bundled_log(struct scenario_run *s)
         fake_repository_check(s->sim);
 }
 
+/* Before it removes a bundle's first segment, the leader reads all of them back. */
+static void test_protected_log(struct scenario_run *s)
+{
+    struct fake_repository *v = s->sim->fake_repository;
+    struct fake_repository_traits traits = old_repository;
+    traits.members_may_remove = false;
+    fake_repository_traits_set(v, traits);
+    fake_repository_heal(v);
+    scenario_start(s);
+    scenario_advance(s, 2 * ARCHIVE_SCAN_MS); /* until it has an old heartbeat to remove */
+    segments_write(s);
+    scenario_expect(s, fake_repository_name(v, "/bundles/", 0).text[0] != '\0', "no bundle");
+    scenario_expect(s, !fake_repository_has_segment_removal(v),
+                    "the leader has prepared a removal that was bound to be refused");
+}
+
 const struct scenario scenarios_of_years[] = {
     { "five-years", "hundreds of restarts, replacements and failovers make nothing more expensive",
       test_five_years, .nodes = 5, .backup = ARCHIVE_ONLY, .is_long = true },
     { "bundled-log", "the leader removes bundled segments, but not those that it has yet to count",
       test_bundled_log, .nodes = 1, .backup = ARCHIVE_ONLY },
+    { "protected-log", "a leader that may not remove files does not read its segments to do so",
+      test_protected_log, .nodes = 1, .backup = ARCHIVE_ONLY },
     { 0 },
 };
