@@ -1,9 +1,12 @@
 /* Scripted mistakes of an operator. The oracle does the checking, as it does for the random one. */
+#include <inttypes.h>
 #include <stdio.h>
 
+#include "backup/format/timeline_set.h"
 #include "operations.pb-c.h"
 #include "server/archiver/order.h"
 #include "server/node/min_point.h"
+#include "state/members/epoch.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 #include "tests/sim/scenario.h"
@@ -92,6 +95,57 @@ static void test_force_beside(struct scenario_run *s)
     scenario_expect(s, w->oracle.primary == primary && oracle_is_live(&w->oracle, 0),
                     "the forced member has stopped the majority");
     recovery_finish(w);
+    world_close(w);
+}
+
+/* Returns the index at which the repository says that the epoch begins, or 0. */
+static uint64_t epoch_begin_index(struct world *w, uint64_t epoch)
+{
+    struct error error;
+    struct timeline_set set;
+    uint64_t index = 0;
+    struct repository *r = fake_repository_reader_open(w->sim->fake_repository);
+    ASSERT(timeline_set_read(&set, r, w->oracle.cluster_id, &error));
+    for (size_t i = 0; i < set.count; i++)
+        index = set.items[i].epoch == epoch ? set.items[i].begin_index : index;
+    timeline_set_done(&set);
+    repository_close(r);
+    return index;
+}
+
+/* The first entry of the new epoch is durable, but the commit index is not, so the state that the
+ * member recovers lacks the last entries of the old epoch. */
+static void test_force_cut_short(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
+    const uint32_t leader = scenario_leader(s);
+    struct world_host *h = &w->hosts[leader];
+    WORLD_EACH_AT (other, w, 0)
+        if (other != h)
+            world_stop(other, false);
+    writers_put_untracked(h);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    const struct node_status old = node_status(sim_host_node(h->host));
+    world_start(h, (struct world_flags){ .forces = true });
+    world_advance(w, 1); /* which starts it */
+    for (int i = 0; i < DECISION_MS * 100 && !scenario_has_failed(s); i++) {
+        const struct node_debug_state *n = sim_host_inspect(h->host);
+        if (n && raft_durable_index(n->raft) > old.last_index)
+            break;
+        scenario_advance_us(s, 10);
+    }
+    const uint64_t epoch = epoch_of(node_status(sim_host_node(h->host)).raft.term);
+    sim_host_cut_power(h->host);
+    sim_host_power_on(h->host);
+    world_stop(h, false);
+    expect_success(w, command_promote(world_site(w, 1), (struct promote_flags){ .forces = true },
+                                      WORLD_PATIENCE_MS));
+    world_start(h, (struct world_flags){ .follows = true });
+    world_advance(w, DECISION_MS);
+    const uint64_t begin_index = epoch_begin_index(w, epoch);
+    scenario_expect(s, old.commit_index < old.last_index && begin_index == old.last_index,
+                    "the epoch begins after entry %" PRIu64 ", not %" PRIu64, old.last_index,
+                    begin_index);
     world_close(w);
 }
 
@@ -712,6 +766,8 @@ const struct scenario scenarios_of_operators[] = {
       test_force_beside, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "force-beside-slowly", "nor does it serve clients while a slow repository is checked",
       test_force_beside_slowly, .nodes = 5, .backup = ARCHIVE_ONLY },
+    { "force-cut-short", "a demoted member's timeline begins with its epoch, not at its state",
+      test_force_cut_short, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "force-then-demote", "the fenced members that it has left behind can save their writes",
       test_force_demotes, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "force-unrecorded", "a forced member without a timeline record stops no majority",
