@@ -72,7 +72,7 @@ class SmallNode(Node):
 def test_small_puts_that_copy_a_large_value_wait_for_the_flush():
     with Cluster(1, ["--election-timeout", "50000"], node_class=SmallNode) as c, \
             Client(c.start().endpoints) as client:
-        client.put(b"k", bytes(MB))
+        client.put(b"k", os.urandom(MB))
         puts = [client.kv.Put.future(Put(key=b"k", ignore_value=True), timeout=WAIT_S)
                 for _ in range(DATA_BYTES // MB)]
         assert len({put.result().header.revision for put in puts}) == len(puts)
@@ -86,7 +86,7 @@ def test_a_follower_that_catches_up_on_such_puts_waits_for_the_flush():
         follower = next(node for node in c.nodes if node is not leader)
         follower.stop()
         with Client(leader.endpoint) as client:
-            client.put(b"k", bytes(MB))
+            client.put(b"k", os.urandom(MB))
             for _ in range(2 * DATA_BYTES // MB):
                 revision = client.kv.Put(Put(key=b"k", ignore_value=True), timeout=WAIT_S).header.revision
         assert revision_of(follower.start().wait_ready().endpoint) == revision

@@ -232,23 +232,26 @@ def test_an_interrupted_switch_is_repeated_or_completed():
 
 # ---- clusters ----
 
-def test_no_acknowledged_write_is_lost_when_all_members_are_killed(etcd):
+@pytest.mark.parametrize("is_busy", [True, False], ids=["busy", "idle"])
+def test_no_acknowledged_write_is_lost_when_all_members_are_killed(etcd, is_busy):
+    """A follower stores the commit index with the next entry, so that of an idle cluster is always behind."""
     acknowledged = {}
 
     def write(node):
         with Client(node.endpoint) as client, contextlib.suppress(grpc.RpcError):
-            for i in itertools.count():
+            for i in itertools.count() if is_busy else range(10):
                 key = f"{node.name}/{threading.get_ident()}/{i}".encode()
                 acknowledged[key] = client.put(key, key).header.revision
 
     with Cluster(3, node_class=etcd) as cluster:
-        cluster.nodes[0].flags += NO_COMMITS
+        for node in cluster.nodes[:1 if is_busy else 3]:
+            node.flags += NO_COMMITS
         leader = leader_of(cluster.start())
         write_mix(leader, 100)
         writers = [threading.Thread(target=write, args=(node,)) for node in cluster.nodes * 3]
         for writer in writers:
             writer.start()
-        wait_until(lambda: len(acknowledged) > 1000)
+        wait_until(lambda: len(acknowledged) >= (1000 if is_busy else 10 * len(writers)))
         kill(*cluster.nodes)
         for writer in writers:
             writer.join()

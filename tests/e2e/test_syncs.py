@@ -112,6 +112,7 @@ SYNCS = {
     "member-keys-name": (KEYS, "."),
     "recovery-key": (KEYS, "safe/recovery"),
     "recovery-key-name": (KEYS, "safe"),
+    "certificate": ("certs {disk}/certs root", "certs/root.crt"),
     "journal-segment": (RESTORE, "data/*/journal/new.seg"),
     "store-name": (RESTORE, "data/*/snap"),
 }
