@@ -5,6 +5,7 @@ import contextlib
 import os
 import pathlib
 import re
+import shlex
 import socket
 import ssl
 import subprocess
@@ -204,7 +205,7 @@ def test_a_member_with_a_nearly_full_volume_catches_up(release, namespace):
 
 
 def test_a_lost_majority_waits_for_the_documented_recovery(release, namespace):
-    release.apply()
+    release.apply(admissionPolicy={"enabled": True})
     release.wait_healthy()
     with Load(release) as load:
         load.check()
@@ -218,9 +219,12 @@ def test_a_lost_majority_waits_for_the_documented_recovery(release, namespace):
         release.recovery_start()
         namespace.kubectl("wait", "pod/holdfast-recovery", "--for=condition=Ready", f"--timeout={WAIT_S}s")
         namespace.kubectl("delete", "pod", "holdfast-recovery")
-        release.apply()
+        for command in re.findall(r"^ +kubectl ((?:patch|wait) statefulset/holdfast .*)",
+                                  GUIDE.read_text(encoding="utf-8"), re.MULTILINE):
+            namespace.kubectl(*shlex.split(command))
         release.wait_healthy()
     assert {key for key, _, _ in load.acknowledged} <= set(release.keys(0))
+    release.apply()  # the patches do not conflict with Helm
 
 
 def test_scaling(release, namespace):
@@ -271,7 +275,8 @@ def test_scaling(release, namespace):
 
 
 def test_a_single_member_grows_and_never_bootstraps_again(release, namespace):
-    release.apply(replicas=1)
+    """After the rollback, the first pod's new volume may be on the node of a member that is away."""
+    release.apply(replicas=1, nodeSpread="preferred")
     release.wait_healthy()
     with Load(release) as load:
         load.check()
