@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "base/assert.h"
-#include "base/checksum.h"
 #include "base/log.h"
 #include "base/number.h"
 #include "server/archiver/internal.h"
@@ -287,12 +286,9 @@ static void observe(struct archive *a, uint64_t now_ms)
     }
 }
 
-/* Every leader of this epoch chooses the same term, so that the cluster begins only one epoch. */
 static void epoch_begin(struct archive *a)
 {
-    const struct succession *own = node_succession(a->options.node);
-    uint64_t random = checksum_u64(own->lineage.history ^ own->fence.random, own->fence.index);
-    node_raise_term(a->options.node, epoch_after(a->chain.now.term, random));
+    node_raise_term(a->options.node, succession_next_term(node_succession(a->options.node)));
 }
 
 static void on_foreign_entries(struct archive *a)

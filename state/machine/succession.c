@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/checksum.h"
 #include "state/machine/internal.h"
 #include "state/members/epoch.h"
 
@@ -118,7 +119,14 @@ static enum machine_err row_write(struct machine_write *w)
 
 /* ---- epochs ---- */
 
-/* A promotion looks like a forced restart until its revision bump (succession_on_bump). */
+uint64_t succession_next_term(const struct succession *s)
+{
+    uint64_t random = checksum_u64(s->lineage.history ^ s->fence.random, s->fence.index);
+    return epoch_after(epoch_first_term(s->lineage.epoch), random);
+}
+
+/* A promotion looks like a forced restart until its revision bump (succession_on_bump). Either may
+ * happen while `unfence` is pending, but then the epoch is not the one that it would begin. */
 static enum epoch_reason reason_of(const struct succession *s, uint64_t epoch)
 {
     if (s->lineage.history == 0) /* a snapshot file has no history ID */
@@ -127,7 +135,8 @@ static enum epoch_reason reason_of(const struct succession *s, uint64_t epoch)
         return EPOCH_RESTORE;
     if (s->has_diverged)
         return EPOCH_DIVERGENCE;
-    return s->fence.supersedes != 0 ? EPOCH_UNFENCE : EPOCH_FORCE;
+    bool is_unfence = s->fence.supersedes != 0 && epoch == epoch_of(succession_next_term(s));
+    return is_unfence ? EPOCH_UNFENCE : EPOCH_FORCE;
 }
 
 /* The departure is from the first repository's timeline, whose slot sorts first. */

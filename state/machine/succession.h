@@ -111,4 +111,8 @@ struct slice succession_send_command(uint32_t number, uint8_t bytes[SUCCESSION_C
 struct slice succession_lapse_command(uint64_t order_index, uint32_t unsent,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
 
+/* The term in which a fenced cluster leaves its epoch. Every leader of the epoch gets the same one,
+ * so that the cluster begins only one. */
+uint64_t succession_next_term(const struct succession *s);
+
 #endif

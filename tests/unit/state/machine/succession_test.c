@@ -223,8 +223,17 @@ Test(succession, an_outdated_verdict_raises_no_fence)
     fence(state()->lineage);
     cr_assert_str_eq(state()->fence.reason, "superseded");
     unfence(3);
-    elect(EPOCH_TERMS, 0);
+    elect(succession_next_term(state()), 0);
     cr_assert(state()->reason == EPOCH_UNFENCE && state()->fence.supersedes == 3);
+}
+
+Test(succession, a_forced_restart_is_not_mistaken_for_a_pending_unfence)
+{
+    adopt("", "a", 0, 1, 0);
+    fence(state()->lineage);
+    unfence(3);
+    elect(succession_next_term(state()) + EPOCH_TERMS, 0);
+    cr_assert_eq(state()->reason, EPOCH_FORCE);
 }
 
 Test(succession, a_deposed_leader_cannot_report_a_divergence)
