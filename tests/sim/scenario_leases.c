@@ -123,6 +123,23 @@ static void test_slow_renewal(struct scenario_run *s)
     scenario_heal(s);
 }
 
+/* The leader's clock counts whole milliseconds, so the renewals arrive at different fractions. */
+static void test_whole_ttl(struct scenario_run *s)
+{
+    enum { TTL_S = 3, RENEWALS = 8, APART_US = 130 };
+    scenario_start(s);
+    const struct node *node = sim_host_node(scenario_host(s, 0));
+    for (int i = 0; i < RENEWALS && !scenario_has_failed(s); i++) {
+        scenario_await(s, grant_begin(s, 0, LEASE + i, TTL_S));
+        scenario_advance_us(s, APART_US);
+        struct scenario_op *op = renewal_begin(s, 0, LEASE + i);
+        renewal_expect(s, op, TTL_S);
+        scenario_advance_us(s, op->began_us + TTL_S * 1000000 - 1 - s->sim->now_us);
+        const struct lease_entry *e = node_lease_find(node, LEASE + i);
+        scenario_expect(s, e && node_lease_left_ms(node, e) > 0, "the lease expired early");
+    }
+}
+
 /* A put waits for a background delete, and blocks apply for longer than a lease's TTL. Queued after
  * it are root's revocation of one lease and the guest's revocation of the other, which will be
  * denied. */
@@ -408,6 +425,7 @@ static void test_held_flood(struct scenario_run *s)
 const struct scenario scenarios_of_leases[] = {
     { "lease-slow-load", "leases are renewed, and do not age, while a leader loads them",
       test_slow_load, .nodes = 3 },
+    { "lease-whole-ttl", "a lease lasts its TTL to the microsecond", test_whole_ttl, .nodes = 1 },
     { "lease-slow-renewal", "a lease does not expire while its renewal waits", test_slow_renewal,
       .nodes = 3 },
     { "lease-slow-apply", "leases are renewed while apply lags, unless they are revoked",
