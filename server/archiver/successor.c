@@ -56,7 +56,10 @@ void successor_depart(struct successor *s, const struct succession *own)
 }
 
 /* The node's slot may name an earlier timeline of the epoch, or one in another repository. It
- * stands if the chain has no better one. */
+ * stands if the chain has no better one.
+ *
+ * A promoted standby's record names too early a fork if another one of its group was further ahead.
+ * As a parent, it would make the entries in between count as lost. */
 static enum fetch_err parent_try(struct timeline_record *t, struct raft_pos fork,
                                  struct repository *r, struct timeline_record candidate,
                                  struct error *error)
@@ -65,6 +68,9 @@ static enum fetch_err parent_try(struct timeline_record *t, struct raft_pos fork
     while (err == FETCH_OK &&
            (candidate.epoch != epoch_of(fork.term) || candidate.parent_index > fork.index))
         err = timelines_parent(r, &candidate, error);
+    if (err == FETCH_OK && candidate.epoch != epoch_of(t->parent_term) &&
+        candidate.parent_index < t->parent_index)
+        return FETCH_ABSENT;
     if (err == FETCH_OK && fork.term != 0) {
         t->parent = timeline_id_text(&candidate.id);
         t->parent_index = fork.index;

@@ -206,6 +206,31 @@ Test(timelines, a_successor_starts_above_the_revisions_of_the_timeline_that_it_g
     cr_assert_eq(succeed(0, bump + 25).record.first_revision, 2 * bump + 25);
 }
 
+/* Returns the record of a cluster that left epoch 1 before it could adopt the record of that. */
+static struct timeline_record succeed_unadopted(uint64_t departure_index)
+{
+    const struct timeline_head head = head_read();
+    struct successor s = { .record = { .id.cluster_id = ARCHIVE_RIG_CLUSTER,
+                                       .history = ARCHIVE_RIG_HISTORY,
+                                       .epoch = 9,
+                                       .parent_index = departure_index,
+                                       .parent_term = epoch_first_term(0) + 1,
+                                       .fork = { .term = epoch_first_term(1) + 1, .index = 28 } } };
+    cr_assert(successor_complete(&s, rig.repository, &head, &error), "%s", error.message);
+    return s.record;
+}
+
+Test(timelines, a_record_that_names_too_early_a_fork_is_no_parent)
+{
+    struct timeline_record t = succeed_unadopted(20);
+    cr_assert_str_eq(t.parent.text, timeline_id_text(&second).text);
+    cr_assert_eq(t.parent_index, 28);
+    t = succeed_unadopted(25);
+    cr_assert_str_eq(t.parent.text, timeline_id_text(&first).text);
+    cr_assert_eq(t.parent_index, 25);
+    cr_assert_eq(t.fork.index, 28);
+}
+
 Test(timelines, a_record_remembers_the_epochs_that_it_supersedes)
 {
     struct successor s = succeed(0, 25);
