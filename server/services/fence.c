@@ -25,6 +25,7 @@ static void status_reply(struct api_call *call)
     response.timeline_in_doubt = own->fence.sent;
     response.is_from_repository = own->fence.successor != 0 && own->fence.index > own->fork.index;
     response.fork_index = own->fork.index;
+    response.first_revision = own->first_revision;
     response.timeline = own->lineage.unrecorded == 0 ? own->lineage.timeline : 0;
     response.leader = node_status(node).raft.leader;
     api_call_reply(call, &response.base);

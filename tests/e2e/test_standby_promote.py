@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import os
 import json
+import shutil
 
 import grpc
 import pytest
@@ -104,18 +105,14 @@ def test_a_promotion_leaves_a_hung_repository_behind(archived, standby, reposito
 
 
 @contextlib.contextmanager
-def late_fence(node):
-    """Yields the endpoint of a proxy, through which the fence seems to come just after the second poll."""
-    # FenceStatusResponse: only is_fenced, which starts the wait for the cluster to form, and then no fence.
-    responses = [b"\x10\x01", b""]
-
+def proxy(route):
+    """Yields the endpoint of a proxy. route(method, request) returns a response, or the node to forward to."""
     class Handler(grpc.GenericRpcHandler):
         def service(self, details):
             def forward(request, context):
-                if details.method.endswith("/FenceStatus") and responses:
-                    wait_until(lambda: b"MOVED" in holdfastctl(node.endpoint, "alarm", "list").stdout)
-                    return responses.pop(0)
-                with grpc.insecure_channel(node.endpoint, [("grpc.use_local_subchannel_pool", 1)]) as channel:
+                if isinstance(target := route(details.method, request), bytes):
+                    return target
+                with grpc.insecure_channel(target.endpoint, [("grpc.use_local_subchannel_pool", 1)]) as channel:
                     try:
                         return channel.unary_unary(details.method)(request, WAIT_S)
                     except grpc.RpcError as error:
@@ -127,9 +124,54 @@ def late_fence(node):
     server.start()
     try:
         yield f"127.0.0.1:{port}"
-        assert not responses
     finally:
         server.stop(None).wait()
+
+
+@contextlib.contextmanager
+def late_fence(node):
+    """Yields an endpoint through which the fence seems to come just after the second poll."""
+    # FenceStatusResponse: only is_fenced, which starts the wait for the cluster to form, and then no fence.
+    responses = [b"\x10\x01", b""]
+
+    def route(method, _):
+        if not method.endswith("/FenceStatus") or not responses:
+            return node
+        wait_until(lambda: b"MOVED" in holdfastctl(node.endpoint, "alarm", "list").stdout)
+        return responses.pop(0)
+
+    with proxy(route) as endpoint:
+        yield endpoint
+    assert not responses
+
+
+@pytest.mark.parametrize("flags", [[], ["--keep-revisions"]])
+def test_a_promotion_fails_if_a_standby_with_less_data_has_won(archived, standby, repository, flags):
+    """The proxy makes the standby seem to join the winner's cluster, whose own writes have made up for the gap."""
+    winner = standby_of(archived, repository, "winner")
+    try:
+        for node in standby, winner:
+            node.start().wait_ready()
+        winner.stop()
+        holdfastctl(archived.endpoints, "put", "key", "lost")
+        wait_until(lambda: has_value(standby, "key", "lost"), "the write was not replicated")
+        for node in archived.nodes:
+            node.kill()
+        shutil.rmtree(repository[7:])
+        winner.start().wait_for("cannot follow the archive")
+        holdfastctl(winner.endpoint, "standby", "promote", "--without-archive")
+        holdfastctl(winner.endpoint, "put", "key", "new")
+        targets = [standby, winner]
+
+        def route(method, request):
+            promotes = method.endswith("/Standby") and request.startswith(b"\x08\x01")
+            return targets.pop(0) if promotes else targets[0]
+
+        with proxy(route) as endpoint:
+            result = holdfastctl(endpoint, "standby", "promote", "--without-archive", *flags, check=False)
+        assert result.returncode == 1 and b"check the data before you send clients" in result.stderr
+    finally:
+        winner.kill()
 
 
 @pytest.mark.parametrize("is_late", [False, True])

@@ -46,24 +46,26 @@ static bool request_send(const struct ctl *ctl, struct promotion *p)
     return true;
 }
 
-/* The revision can be too low only if another standby of the group was also promoted, and won. */
+/* The revision can be too low only if another standby of the group was also promoted, and won. That
+ * one may have bumped it more often. */
 static bool outcome_report(const struct ctl *ctl, struct promotion *p)
 {
     bool keeps = ctl_flag_bool(&ctl->args, &keep_revisions_flag);
-    int64_t min_revision = p->last.revision + (keeps ? 0 : (int64_t)SUCCESSION_REVISION_BUMP);
+    const int64_t bump = (int64_t)SUCCESSION_REVISION_BUMP;
+    int64_t min_revision = p->last.revision + (keeps ? 0 : bump);
+    int64_t excess = p->first_revision - min_revision;
     if (p->requires_auth && !p->has_auth)
         fputs("Warning: authentication is disabled in the new cluster, which will serve anonymous "
               "clients. If it was enabled in the old cluster, the backup was rolled back.\n",
               ctl->errors);
-    if (p->revision < min_revision)
+    if (excess < 0 || excess % bump > bump / 2)
         return ctl_fail(&p->why, CTL_EXIT_ERROR,
-                        "the new cluster is at revision %" PRId64
-                        ", but this standby's data implies at least %" PRId64
+                        "the new cluster began at revision %" PRId64
+                        ", but this standby's data implies %" PRId64
                         ": check the data before you send clients to it",
-                        p->revision, min_revision);
+                        p->first_revision, min_revision);
     /* This standby, or another in its group, may have received more since the last poll. */
-    printf("The standby received everything up to %s",
-           p->revision == min_revision ? "" : "at least ");
+    printf("The standby received everything up to %s", excess == 0 ? "" : "at least ");
     standby_received_print(p->last);
     output_int(ctl->result, "revision", p->last.revision);
     output_time(ctl->result, "time", p->last.wall_ms);

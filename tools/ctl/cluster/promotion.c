@@ -83,6 +83,7 @@ static enum promotion_phase member_phase(struct promotion *p, const struct ctl *
     } else if (fence && is_serving) {
         p->cluster_id = fence->header->cluster_id;
         p->fork_index = fence->fork_index;
+        p->first_revision = fence->first_revision;
         p->has_record = fence->timeline != 0;
         phase = PROMOTION_SERVING;
     }

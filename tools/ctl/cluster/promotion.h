@@ -33,6 +33,7 @@ struct promotion {
     /* Of the new cluster. */
     uint64_t cluster_id;
     int64_t revision;
+    int64_t first_revision; /* before any client wrote */
     uint64_t fork_index;
     bool has_record; /* in the repository */
     bool has_auth;
