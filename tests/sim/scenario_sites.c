@@ -640,13 +640,15 @@ static void test_alone_keeps_leader(struct scenario_run *s)
     scenario_heal(s);
 }
 
+/* The time limit of a vote doubles until it suffices. That takes up to four rounds, each of which
+ * begins with an equally slow pre-vote. */
 static void test_slow_witness(struct scenario_run *s)
 {
     uint32_t lost = begin(s);
     struct sim_host *h = scenario_host(s, 1 - lost % 2);
     h->lookup_ms = 6000 + (uint32_t)prng_below(&s->rng, LONG_MS);
     site_power_off(s, lost);
-    expect_value(s, expect_continues(s, lost + 1, 6 * h->lookup_ms), "before");
+    expect_value(s, expect_continues(s, lost + 1, 8 * h->lookup_ms), "before");
     h->lookup_ms = 0;
     site_start(s, lost);
     wait_tolerant(s);
