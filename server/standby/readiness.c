@@ -57,7 +57,8 @@ static enum readiness_state log_check(struct readiness *r, const struct timeline
     case ARCHIVE_CURSOR_OK:
         break;
     }
-    if (cursor.base_index > 0)
+    r->ends_early = cursor.base_index > 0;
+    if (r->ends_early)
         return FAIL(error, READINESS_GAP, LOG_ENDS_EARLY_TEXT);
     return archive_cursor_check_end(&cursor, UINT64_MAX, error) == ARCHIVE_CURSOR_END_REACHED
                ? READINESS_READY
@@ -126,10 +127,23 @@ static void check_end(struct readiness *r, enum readiness_state state, const cha
         r->due_ms = min_u64(r->due_ms, io_now_ms(config->io) + r->retry_ms);
 }
 
+/* The log may trail a new base backup briefly, so a periodic check that finds this is repeated
+ * before it counts. */
+static bool check_postpone(struct readiness *r)
+{
+    bool is_new = r->ends_early && !r->ended_early;
+    r->ended_early = r->ends_early;
+    if (!is_new || r->request.is_running)
+        return false;
+    r->is_checking = r->group.is_checking = false;
+    r->due_ms = io_now_ms(r->job.options.io) + ROLE_RETRY_MS;
+    return true;
+}
+
 static void on_job_done(struct repository_job *job, bool ok)
 {
     struct readiness *r = job->options.owner;
-    if (!r->is_checking) /* it has hung, so its result is old */
+    if (!r->is_checking || check_postpone(r)) /* if it has hung, its result is old */
         return;
     if (r->request.is_running)
         r->request.heartbeat = r->heartbeat;
@@ -165,6 +179,7 @@ static void check_begin(struct readiness *r, uint64_t now_ms)
     r->successor.known = r->context.own.timeline;
     r->successor.record.reason = EPOCH_PROMOTION;
     r->heartbeat = (struct heartbeat){ .number = 0 };
+    r->ends_early = false;
     r->found = READINESS_UNREADABLE; /* unless the repository can be opened */
     group_check_begin(&r->group);
     repository_job_begin(&r->job, check_run, on_job_done);

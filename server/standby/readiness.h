@@ -39,6 +39,7 @@ struct readiness {
     uint64_t due_ms;
     uint64_t retry_ms;            /* the delay after the last failure; 0: the last check passed */
     struct readiness_result last; /* of a check without --instead-of */
+    bool ended_early;             /* ends_early of the last job */
     bool has_passed;
     uint64_t passed_ms; /* when the last check that passed began */
     uint64_t ready_ms;  /* when the standby was last ready, or started */
@@ -59,6 +60,7 @@ struct readiness {
     struct successor successor;
     struct heartbeat heartbeat;
     enum readiness_state found;
+    bool ends_early; /* the archive's log, before its newest base backup */
 };
 
 void readiness_init(struct readiness *r, const struct standby *standby);

@@ -351,6 +351,27 @@ static void test_slow_lease(struct scenario_run *s)
     world_close(w);
 }
 
+/* Each restart shifts the standby's checks, so that some fall just after a base backup. */
+static void test_trailing_log(struct scenario_run *s)
+{
+    enum { RESTARTS = 16, STEP_COUNT = 33, POLL_MS = 250 };
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1, 1 } });
+    struct world_host *standby = world_site(w, 1);
+    struct trial t = { .world = w, .disaster = HEALTH_DISASTER_REGION, .asks_standbys = true };
+    arena_init(&t.arena, REPORTS_BYTES_MAX);
+    for (int i = 0; i < RESTARTS * STEP_COUNT && !scenario_has_failed(s); i++) {
+        if (i % STEP_COUNT == 0) {
+            world_stop(standby, false);
+            world_start(standby, standby->flags);
+        }
+        world_advance(w, POLL_MS);
+        const char *answer = assess(&t)->text;
+        scenario_expect(s, !strstr(answer, "log is incomplete"), "%s", answer);
+    }
+    arena_done(&t.arena);
+    world_close(w);
+}
+
 static void advance(void *owner, uint64_t for_ms)
 {
     world_advance(owner, for_ms);
@@ -383,6 +404,8 @@ const struct scenario scenarios_of_disasters[] = {
       test_fatal_disasters, .nodes = 7, .backup = ARCHIVE_ONLY },
     { "disaster-loss-is-stated", "a failover loses no more than the assessment has said",
       test_stated_loss, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "log-trails-a-base-backup", "a standby stays ready while the log catches up with a backup",
+      test_trailing_log, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "disaster-with-a-slow-lease", "a standby that could not keep the lease is not ready",
       test_slow_lease, .nodes = 3, .backup = ARCHIVE_ONLY },
     { 0 },
