@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "maintenance.pb-c.h"
 #include "server/cluster/change.h"
 #include "server/cluster/removal.h"
 #include "server/node/inspect.h"
@@ -429,7 +430,53 @@ static void test_removed_with_one_witness(struct scenario_run *s)
     scenario_wait_exit(s, removed, EXIT_CODE_REMOVED);
 }
 
+/* The new leader's log has a joint configuration and its end, each after entries that only this
+ * member applies slowly. It is asked for a change before it has applied either. */
+static void test_unapplied_joint(struct scenario_run *s)
+{
+    enum { KEYS = 20, PAUSE_MS = 80, NODES = 5 };
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s), next = (leader + 1) % NODES;
+    sim_host_kill(scenario_host(s, next));
+    scenario_host(s, next)->memtable_bytes_max = 4 << 20;
+    scenario_host(s, next)->slices = (struct keyspace_slices){ .delete_keys = 1,
+                                                               .background_keys_min = KEYS / 2,
+                                                               .pause_ms = PAUSE_MS };
+    scenario_start_node(s, next);
+    for (int i = 0; i < 2 * KEYS; i++)
+        scenario_put(s, leader, (char[]){ "ab"[i % 2], (char)('0' + i), '\0' }, "value");
+    scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
+    scenario_await(s, scenario_begin_delete(s, leader, "a", "b"));
+    scenario_put(s, leader, "az", "waits for the delete");
+
+    struct change c;
+    struct member_change what = { .type = MEMBER_DEMOTE, .id = id_of(s, (leader + 2) % NODES) };
+    struct member_change also = { .type = MEMBER_DEMOTE, .id = id_of(s, (leader + 3) % NODES) };
+    changes_begin(s, &c, leader, what, also);
+    while (!c.is_done && !scenario_has_failed(s) &&
+           !membership_is_joint(node_config_current(sim_host_node(scenario_host(s, leader)))))
+        scenario_advance_us(s, 10);
+    scenario_isolate(s, leader);
+    scenario_begin_delete(s, leader, "b", "c");
+    scenario_advance(s, SCENARIO_HEARTBEAT_MS);
+    scenario_begin_put(s, leader, "bz", "waits for the delete");
+    scenario_advance(s, SCENARIO_HEARTBEAT_MS);
+    scenario_unblock_all(s);
+    scenario_expect(s, change_end(s, &c), "the joint change was rejected");
+
+    Etcdserverpb__MoveLeaderRequest move = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+    move.targetid = id_of(s, next);
+    scenario_begin(s, leader, "/etcdserverpb.Maintenance/MoveLeader", &move.base);
+    scenario_advance(s, 3 * SCENARIO_HEARTBEAT_MS);
+    what.id = id_of(s, (leader + 4) % NODES);
+    enum etcd_error error = scenario_change(s, next, what);
+    scenario_expect(s, error == ETCD_OK, "%s", etcd_error_text(error));
+    scenario_heal(s);
+}
+
 const struct scenario scenarios_of_members[] = {
+    { "unapplied-joint", "a change waits until a new leader has applied the previous one",
+      test_unapplied_joint, .nodes = 5 },
     { "false-removal", "one report of its removal does not stop a member", test_false_removal,
       .nodes = 3 },
     { "unknown-peer", "only a leaderless member accepts an unknown peer", test_unknown_peer,
