@@ -285,9 +285,13 @@ static void stream_add(struct bursts *b, struct stream *s, const struct incident
     t->requests++;
     t->last_revision = request->extent.last_revision;
     t->last_ms = max_u64(request->extent.last_ms, t->first_ms);
-    if (s->evidence >= PACE_THRESHOLD && !is_large(&s->head))
-        s->evidence = 0; /* it has merely begun in a hurry */
-    if (fabs(s->evidence) >= PACE_THRESHOLD)
+    if (fabs(s->evidence) < PACE_THRESHOLD)
+        return;
+    /* A job may begin in a hurry, or take a moment to get going. */
+    if (!is_large(&s->head) &&
+        (s->evidence > 0 || elapsed(t->first_ms, s->tail_ms) <= QUIET_MS_MIN))
+        s->evidence = 0;
+    else
         stream_cut(b, s);
 }
 

@@ -151,11 +151,13 @@ def test_incidents_are_undone_together_and_resolved_only_if_nothing_is_left(worl
     keys = world.fill(b"a/") + world.fill(b"b/")
     index = world.fill(b"index/", 2000)
     for number, prefix in enumerate([b"a/", b"b/"], 1):
-        revisions = [world.write("job", {key: None} | {index[keys.index(key)]: None} if key.endswith(b"/7") else {key: None})
-                     for key in keys if key.startswith(prefix)]
+        # Three requests are too few for a change of pace, which would end the incident.
+        own = [key for key in keys if key.startswith(prefix)]
+        revisions = [world.write("job", dict.fromkeys(batch))
+                     for batch in (own[50:], [own[7], index[keys.index(own[7])]], own[:7] + own[8:50])]
         wait_until(lambda: [i["state"] != "ongoing" for i in world.undo()["incidents"]] == [True] * number)
     world.write("job", {index[107]: b"written since"})
-    assert world.undo_partly(1, 2, "--yes") == {revisions[7]: "changed since"}
+    assert world.undo_partly(1, 2, "--yes") == {revisions[1]: "changed since"}
     assert "resolved" not in [incident["state"] for incident in world.undo()["incidents"]]
     world.write("app", {b"b/7": world.expected[b"b/7"], index[107]: world.expected[index[107]]})
     assert world.undo(1, 2, "--yes")["keys_same"] == 202

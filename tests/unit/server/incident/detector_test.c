@@ -232,6 +232,20 @@ Test(incident, bursts_of_any_kind_and_pace_are_listed_without_an_alert)
     cr_assert_eq(alerts(), 0);
 }
 
+Test(incident, a_slow_start_belongs_to_the_job_but_an_earlier_write_does_not)
+{
+    for (uint32_t n = 0; n < 3; n++) {
+        sweep("app/rows/#", 100 * n, 100 * n + n + 1, GONE, 500);
+        sweep("app/rows/#", 100 * n + n + 1, 100 * n + 100, GONE, 1);
+        expect_listed("app/rows/", 100, 0);
+        advance(MINUTE_MS);
+    }
+    key_write("app/rows/#", 999, GONE, 0);
+    advance(5000);
+    sweep("app/rows/#", 300, 400, GONE, 1);
+    expect_listed("app/rows/", 100, 0);
+}
+
 Test(incident, a_job_in_batches_or_in_many_directories_is_one_incident)
 {
     fill("users/#/profile", 300);
