@@ -165,15 +165,17 @@ static bool is_unfencing(struct world *w)
 }
 
 /* Members of the primary that are still catching up lose nothing by this. No member is demoted
- * until an abandoned `unfence` has lapsed. */
+ * until an abandoned `unfence` has lapsed, which a cluster that was down shows only after an
+ * election. */
 static void others_demote(struct world *w)
 {
     WORLD_EACH (h, w)
         if (!serves_primary(h) && !(h->is_enabled && h->flags.follows))
             world_start(h, (struct world_flags){ .follows = true });
-    for (uint32_t ms = 0; ms < ORDER_TTL_MS && is_unfencing(w); ms += DEMOTION_MS)
-        world_advance(w, DEMOTION_MS);
+    bool was_unfencing = is_unfencing(w);
     world_advance(w, DEMOTION_MS);
+    if (was_unfencing || is_unfencing(w))
+        world_advance(w, ORDER_TTL_MS + DEMOTION_MS);
 }
 
 /* Whether a cluster of another history than the archive's still serves, which I13 allows. Its
