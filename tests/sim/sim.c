@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/types.h>
 
 #include "base/assert.h"
@@ -38,6 +39,17 @@ ssize_t __wrap_getrandom(void *to, size_t size, unsigned flags)
     for (size_t i = 0; i < size; i++)
         ((uint8_t *)to)[i] = (uint8_t)prng_next(&rng);
     return (ssize_t)size;
+}
+
+/* The store preloads pages after a major fault, which depends on the machine's page cache. That
+ * would change the profile with which a release is optimised. */
+int __wrap_getrusage(int who, struct rusage *ret_usage);
+
+int __wrap_getrusage(int who, struct rusage *ret_usage)
+{
+    (void)who;
+    *ret_usage = (struct rusage){ 0 };
+    return 0;
 }
 
 /* Timestamps log lines with the clock of the process that writes them. This runs once before each

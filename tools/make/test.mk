@@ -57,8 +57,8 @@ SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O) $(CTL_O))
 # The simulator intercepts LMDB's commits and directory operations (tests/sim/disk.c), so that those
 # of a crashed process have no effect, and one blocking use of the network (tests/sim/host.c).
 SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir -Wl,--wrap=peer_join_request
-# Code outside struct io gets its random numbers from the seed too (tests/sim/sim.c).
-SIM_WRAP  += -Wl,--wrap=getrandom
+# Code outside struct io gets its random numbers from the seed too, and sees no page faults (tests/sim/sim.c).
+SIM_WRAP  += -Wl,--wrap=getrandom -Wl,--wrap=getrusage
 # It also runs holdfastctl, on its own network and clock (tests/sim/operator/tool.h).
 SIM_WRAP  += $(addprefix -Xlinker --wrap=,client_open client_close client_ask client_endpoint \
 	repository_open clock_gettime nanosleep pthread_create)
