@@ -21,7 +21,7 @@ NETWORK, CLIENT_PORT, PEER_PORT, HTTP_PORT = "127.0.23", 2379, 2380, 2381
 SET_BY_NODE = {"name", "data-dir", "listen-client-urls", "advertise-client-urls", "listen-peer-urls",
                "initial-advertise-peer-urls"}
 NOT_FOR_ETCD = {"initial-cluster-state", "if-empty", "require-auth", "override-file", "quota-backend-bytes",
-                "backup-repository", "backup-keys"}
+                "backup-repository", "backup-keys", "client-crl-file", "peer-crl-file"}  # etcd reads no CRL in PEM
 # A saturated etcd would otherwise spend its time on logging every request.
 ETCD_FLAGS = [*nodes.FLAGS, "--warning-apply-duration=10s", "--warning-unary-request-duration=10s"]
 STATUS_DB_SIZE_IN_USE = 9  # a field that python3-etcd3 lacks
