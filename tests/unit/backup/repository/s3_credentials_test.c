@@ -1,6 +1,7 @@
 #include "backup/repository/s3_credentials.h"
 
 #include <criterion/criterion.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -116,7 +117,12 @@ Test(s3_credentials, the_sources_have_an_order)
 
 Test(s3_credentials, a_profile_that_does_not_work_is_never_replaced_by_another_identity)
 {
-    static const char *const rows[][2] = {
+    /* Under QEMU, posix_spawn succeeds, and the child exits with status 127. */
+    char program[] = "no-such-program", *argv[] = { program, NULL };
+    const char *missing = posix_spawnp(NULL, program, NULL, NULL, argv, argv + 1) == 0
+                              ? "no-such-program failed"
+                              : "cannot start";
+    const char *const rows[][2] = {
         { "[p]\n" KEYS("no profile in this file"), "no section [p]" },
         { "[profile p]\nsso_account_id = 1\n" KEYS("id"), "SSO or MFA" },
         { "[profile p]\nrole_arn = r\nsource_profile = default\nmfa_serial = 1", "mfa_serial" },
@@ -131,7 +137,7 @@ Test(s3_credentials, a_profile_that_does_not_work_is_never_replaced_by_another_i
         { "[profile p]\nrole_arn = r\ncredential_source = Moon", "invalid credential_source" },
         { "[profile p]\nrole_arn = r\ncredential_source = EcsContainer", "not a container" },
         { "[profile p]\nweb_identity_token_file = file", "needs AWS_ROLE_ARN or role_arn" },
-        { "[profile p]\ncredential_process = no-such-program", "cannot start" },
+        { "[profile p]\ncredential_process = no-such-program", missing },
         { "[profile p]\ncredential_process = sh -c 'echo why >&2; exit 1'", "sh failed: why" },
         { "[profile p]\ncredential_process = echo 'x", "closing quote" },
         { "[profile p]\ncredential_process = yes", "did not print JSON" },
