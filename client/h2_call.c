@@ -311,7 +311,7 @@ void client_h2_call(struct client_h2 *h2, const struct client_h2_request *reques
     client_h2_finish(h2, ret_result);
     /* The member's timer races with ours. Report an expired deadline the same way in both cases. */
     if (clock_now_ms() >= request->deadline_ms &&
-        strcmp(ret_result->error.message, etcd_error_text(ETCD_E_TIMEOUT)) == 0)
+        strstr(ret_result->error.message, etcd_error_text(ETCD_E_TIMEOUT)))
         deadline_report(ret_result);
     if (ret_result->error.code == GRPC_OK)
         message_check(h2, response, ret_result);

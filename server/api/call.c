@@ -262,6 +262,22 @@ static void finish_busy(struct api_call *call)
     grpc_call_finish_busy(call->grpc, etcd_error_status(error), etcd_error_text(error));
 }
 
+/* Whether etcd's Go client would give up its watches because it knows this error's text
+ * (API_RETRIED). "No leader" is meant to end them, and only callers that ask for it get it. */
+static bool login_needs_other_text(const struct api_call *call, enum etcd_error error)
+{
+    return (error == ETCD_E_STOPPED || error == ETCD_E_TIMEOUT || error == ETCD_E_TIMEOUT_LEADER ||
+            error == ETCD_E_LEADER_CHANGED) &&
+           (call->method->traits & (API_RETRIED | API_SERVER_STREAMS)) == API_RETRIED;
+}
+
+static void finish_login(struct api_call *call, enum etcd_error error)
+{
+    struct error text;
+    error_set(&text, "%s; log in again", etcd_error_text(error));
+    grpc_call_finish(call->grpc, etcd_error_status(error), text.message);
+}
+
 void api_call_finish(struct api_call *call, enum etcd_error error)
 {
     /* Handlers report any failed allocation as an oversized request, but one that hit the budget
@@ -274,6 +290,8 @@ void api_call_finish(struct api_call *call, enum etcd_error error)
         finish_busy(call);
     else if (error == ETCD_E_MOVED)
         finish_fenced(call);
+    else if (login_needs_other_text(call, error))
+        finish_login(call, error);
     else
         grpc_call_finish(call->grpc, etcd_error_status(error), etcd_error_text(error));
 }

@@ -92,6 +92,19 @@ bool go_stream_send(struct go_stream *s, const ProtobufCMessage *const *messages
     return true;
 }
 
+/* The client turns a text that it knows into an error without a status (rpctypes.Error). */
+static bool loses_status(const char *text)
+{
+    static const enum etcd_error known[] = {
+        ETCD_E_NO_LEADER,        ETCD_E_STOPPED,        ETCD_E_TIMEOUT,   ETCD_E_TIMEOUT_LEADER,
+        ETCD_E_TIMEOUT_TRANSFER, ETCD_E_LEADER_CHANGED, ETCD_E_UNHEALTHY,
+    };
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
+        if (strcmp(text, etcd_error_text(known[i])) == 0)
+            return true;
+    return false;
+}
+
 bool go_stream_halts_watches(const struct sim_call *call)
 {
     if (call->outcome != SIM_RESPONDED) /* grpc-go maps these to Canceled and ResourceExhausted */
@@ -99,7 +112,8 @@ bool go_stream_halts_watches(const struct sim_call *call)
                call->reset_code == NGHTTP2_ENHANCE_YOUR_CALM ||
                call->reset_code == NGHTTP2_FLOW_CONTROL_ERROR;
     bool is_stream = call->message != NULL; /* rather than its login */
-    if (is_stream && strcmp(call->text, etcd_error_text(ETCD_E_NO_LEADER)) == 0)
+    if (is_stream ? strcmp(call->text, etcd_error_text(ETCD_E_NO_LEADER)) == 0
+                  : loses_status(call->text))
         return true;
     return call->status != GRPC_UNAVAILABLE && call->status != GRPC_INTERNAL;
 }
