@@ -127,6 +127,9 @@ def test_with_an_archive_and_a_standby(tmp_path):
 def converted(cluster, program):
     """Writes a key under etcd, and another after all members have switched to the program."""
     etcdctl(cluster.start().endpoints, "put", "key", "etcd")
+    # An etcd that is killed this young may not have committed its members, and cannot be converted then.
+    for node in cluster.nodes:
+        node.stop()
     crash_into(cluster, program)
     holdfastctl(cluster.endpoints, "put", "key", "holdfast")
     return cluster
