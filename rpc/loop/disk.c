@@ -53,8 +53,8 @@ static int open_retrying(int dir_fd, const char *name, int flags)
     return shortage_open(dir_fd, name, flags, FILE_MODE);
 }
 
-/* Locks a file. The previous lock is released only when nothing references its descriptor, and
- * in-flight io_uring requests do so even after the process that submitted them has exited. */
+/* Locks a file. A killed process's lock is released only when nothing references its descriptor,
+ * and in-flight io_uring requests do so even after the process has exited. */
 static int lock_wait(struct io *io, int fd, const char *name)
 {
     uint64_t since_ms = io->ops->now_us(io) / 1000;
@@ -90,10 +90,13 @@ int loop_file_open(struct io *io, int dir_fd, const char *name, enum io_open_fla
     return err;
 }
 
+/* io_uring may keep its reference to the file after a write has completed, until the loop's thread
+ * next enters the ring. That thread could otherwise wait forever for its own lock in lock_wait. */
 void loop_file_close(struct io *io, int fd)
 {
     (void)io;
     dsync_set(fd, false);
+    IGNORE(flock(fd, LOCK_UN) < 0, "the last reference releases the lock too");
     IGNORE(close(fd) < 0, "Linux releases the descriptor even on error");
 }
 

@@ -115,8 +115,7 @@ LOOP_TEST(loop_file, rejected_direct_io_falls_back_to_the_page_cache)
     rig_close(&r, (const char *[]){ "a", NULL });
 }
 
-/* The kernel releases the lock once nothing refers to the descriptor, including writes in flight.
- * tests/e2e/test_disk_faults.py covers that case. */
+/* tests/e2e/test_disk_faults.py covers a process that is killed with a write in flight. */
 LOOP_TEST(loop_file, an_owned_file_is_locked_until_closed)
 {
     struct file_rig r = rig_open();
@@ -130,6 +129,21 @@ LOOP_TEST(loop_file, an_owned_file_is_locked_until_closed)
     fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_LOCK);
     cr_expect_geq(fd, 0, "the next owner gets the lock");
     r.io->ops->file_close(r.io, fd);
+    rig_close(&r, (const char *[]){ "a", NULL });
+}
+
+/* The duplicate stands in for a write that has completed, but that io_uring has yet to free. */
+LOOP_TEST(loop_file, closing_unlocks_a_file_that_the_kernel_still_references)
+{
+    struct file_rig r = rig_open();
+    int fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_CREATE | IO_OPEN_LOCK);
+    int reference = dup(fd);
+    cr_assert_geq(reference, 0);
+    r.io->ops->file_close(r.io, fd);
+    int other = r.io->ops->file_open(r.io, r.dir_fd, "a", 0);
+    cr_expect_eq(flock(other, LOCK_EX | LOCK_NB), 0);
+    r.io->ops->file_close(r.io, other);
+    close(reference);
     rig_close(&r, (const char *[]){ "a", NULL });
 }
 
