@@ -25,6 +25,14 @@ def test_the_life_of_a_cluster(machines):
     Lifetime(machines).run()
 
 
+def test_a_run_that_was_interrupted_before_the_nodes_loaded_their_files(machines):
+    create(machines, 1)
+    install = "holdfastctl apply --yes --files-only prod {}; cp prod/n1/{} /srv/machines/10.0.0.1/etc/holdfast; " + APPLY
+    machines.sh(f"{APPLY} --rotate ca; " + install.format("--finish ca", "node.*"))
+    machines.sh("cp -r prod/app leaked; " + install.format("--revoke app", "revoked.crl"))
+    assert "revoked" in refusal(machines, "holdfastctl --context leaked --dial-timeout 5s --command-timeout 5s get a")
+
+
 def test_a_second_operator(machines):
     create(machines, 1)
     machines.sh("ssh 10.0.0.1 stat -c %a /run/holdfast-apply.lock", "600")

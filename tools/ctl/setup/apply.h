@@ -5,8 +5,14 @@
 #define TOOLS_CTL_SETUP_APPLY_H
 
 #include "operations.pb-c.h"
+#include "rpc/wire/tls.h"
 #include "tools/ctl/setup/deployment.h"
 #include "tools/ctl/setup/remote.h"
+
+enum {
+    POLL_MS = 200,
+    RELOAD_MS = 3 * TLS_REFRESH_MS, /* a node that is running has loaded a new TLS file by then */
+};
 
 struct apply {
     struct ctl ctl; /* with the operator's context, and the members as its endpoints */
@@ -43,6 +49,9 @@ bool observe_has_spare(const Holdfastpb__ClusterStateResponse *state, const stru
 
 /* Returns `ctl` with only that machine as its endpoint. Valid until the next call. */
 const struct ctl *observe_node(struct apply *a, const struct plan_machine *m);
+
+/* Returns whether the node responds, and uses the directory's version of that TLS file. */
+bool observe_has_loaded(struct apply *a, const struct plan_machine *m, const char *name);
 
 /* ---- steps.c ---- */
 

@@ -409,6 +409,56 @@ static bool cluster_observe(struct apply *a)
     return true;
 }
 
+/* ---- TLS files in use ---- */
+
+static bool has_digest(const Holdfastpb__CertificateStats *clients,
+                       const Holdfastpb__CertificateStats *peers, uint64_t digest)
+{
+    return clients && peers && clients->digest == digest && peers->digest == digest;
+}
+
+bool observe_has_loaded(struct apply *a, const struct plan_machine *m, const char *name)
+{
+    CTL_ARENA(arena);
+    const char *path = files_path(&a->deployment.files, str_format("%s/%s", m->name, name));
+    struct ctl_error ignored;
+    uint64_t digest;
+    Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
+    request.after_ms = UINT64_MAX;
+    const Holdfastpb__MemberStatsResponse *r =
+        ctl_call(observe_node(a, m), &ctl_member_stats, &request.base, &arena, &ignored);
+    const Holdfastpb__TlsStats *tls = r ? r->tls : NULL;
+    if (tls == NULL || !tls_file_digest(path, &digest, &ignored.cause))
+        return false;
+    if (str_equal(name, DEPLOYMENT_CA_FILE))
+        return has_digest(tls->clients_ca, tls->peers_ca, digest);
+    return str_equal(name, DEPLOYMENT_CRL_FILE)
+               ? has_digest(tls->clients_crl, tls->peers_crl, digest)
+               : has_digest(tls->clients, tls->peers, digest);
+}
+
+static bool has_loaded_all(struct apply *a, const struct plan_machine *m)
+{
+    return observe_has_loaded(a, m, DEPLOYMENT_CERT_FILE) &&
+           observe_has_loaded(a, m, DEPLOYMENT_CRL_FILE) &&
+           ((m->changes & PLAN_OLD_CA) || observe_has_loaded(a, m, DEPLOYMENT_CA_FILE));
+}
+
+/* An interrupted run may have installed files that the nodes have yet to load. Planning before then
+ * would report success too early, or mistake a rejected certificate for an outage. A node that is
+ * about to get other files may be unable to respond without them, and that step waits for it. */
+static void reloads_await(struct apply *a)
+{
+    uint64_t end_ms = clock_now_ms() + RELOAD_MS;
+    for (struct plan_machine *m = a->facts.machines; m < a->facts.machines + a->facts.count; m++) {
+        if (m->service != PLAN_RUNNING || m->role == ROLE_SPARE ||
+            (m->changes & (PLAN_NEW_CA | PLAN_CERTIFICATE | PLAN_REVOCATIONS)))
+            continue;
+        while (clock_now_ms() < end_ms && !has_loaded_all(a, m))
+            clock_sleep_ms(POLL_MS);
+    }
+}
+
 bool observe(struct apply *a)
 {
     if (!machines_list(a))
@@ -416,6 +466,7 @@ bool observe(struct apply *a)
     for (size_t i = 0; i < a->facts.count; i++)
         if (!machine_observe(a, &a->facts.machines[i]))
             return false;
+    reloads_await(a);
     a->facts.has_cluster = cluster_observe(a);
     return true;
 }

@@ -2,15 +2,12 @@
  * may have succeeded without a response. */
 #include "base/utf8.h"
 #include "cluster.pb-c.h"
-#include "rpc/wire/tls.h"
 #include "tools/ctl/cluster/rolling.h"
 #include "tools/ctl/cluster/standby.h"
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/setup/apply.h"
 
 enum {
-    POLL_MS = 200,
-    RELOAD_MS = 3 * TLS_REFRESH_MS,
     CHANGE_MS = 60000, /* the leader refuses a change for a few seconds after the previous one */
 };
 
@@ -107,31 +104,6 @@ bool steps_record(struct apply *a, bool is_applied)
     return true;
 }
 
-static bool has_digest(const Holdfastpb__CertificateStats *clients,
-                       const Holdfastpb__CertificateStats *peers, uint64_t digest)
-{
-    return clients && peers && clients->digest == digest && peers->digest == digest;
-}
-
-static bool has_loaded(struct apply *a, const struct plan_machine *m, const char *name,
-                       uint64_t digest)
-{
-    CTL_ARENA(arena);
-    struct ctl_error ignored;
-    Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
-    request.after_ms = UINT64_MAX;
-    const Holdfastpb__MemberStatsResponse *r =
-        ctl_call(observe_node(a, m), &ctl_member_stats, &request.base, &arena, &ignored);
-    const Holdfastpb__TlsStats *tls = r ? r->tls : NULL;
-    if (tls == NULL)
-        return false;
-    if (str_equal(name, DEPLOYMENT_CA_FILE))
-        return has_digest(tls->clients_ca, tls->peers_ca, digest);
-    return str_equal(name, DEPLOYMENT_CRL_FILE)
-               ? has_digest(tls->clients_crl, tls->peers_crl, digest)
-               : has_digest(tls->clients, tls->peers, digest);
-}
-
 /* Puts the end of the node's log after the message. Returns false. */
 static bool node_failed(struct apply *a, const struct plan_machine *m, const char *what)
 {
@@ -154,19 +126,14 @@ static bool node_failed(struct apply *a, const struct plan_machine *m, const cha
  * known to be up only gets the time for that. */
 static bool tls_install(struct apply *a, uint64_t machines, const char *names, const char *last)
 {
-    struct deployment *d = &a->deployment;
     EACH_MACHINE_IN (m, a, machines)
         if (!files_install(a, m, names, "", false))
             return false;
     uint64_t began_ms = clock_now_ms();
     EACH_MACHINE_IN (m, a, machines) {
-        uint64_t digest;
         if (m->role == ROLE_SPARE || (!m->is_up && m->service == PLAN_STOPPED))
             continue; /* a spare has no client port */
-        if (!tls_file_digest(files_path(&d->files, str_format("%s/%s", m->name, last)), &digest,
-                             d->error))
-            return false;
-        while (!has_loaded(a, m, last, digest)) {
+        while (!observe_has_loaded(a, m, last)) {
             uint64_t waited_ms = clock_now_ms() - began_ms;
             if (waited_ms >= RELOAD_MS && !m->is_up)
                 break;
