@@ -174,7 +174,8 @@ def test_faulty_job_is_undone(forum, people, tmp_path):
     mara.sees("Nothing here yet.")
     mara.create_topic("tech", "Where is my topic?", "It was here a minute ago.")
     # A reply deletes an index entry, so it would be part of the incident, and be undone, until that has ended.
-    wait_until(lambda: not forum.contents(BOARD).keys() & before.keys())
+    # The job's three directories join the incident one after another.
+    mara.wait(lambda _: mara.text(".incident").startswith(f"Incident 1: {len(before)} keys under {BOARD} "))
     lilei.find(".incident")
     mara.write("The others are gone too.")
     lilei.write("第二回")
