@@ -14,6 +14,9 @@
 
 enum { MEASURE_INTERVAL_MS = 200, MEASURE_SAMPLES = 15 };
 
+/* Returns the 80th percentile of the samples, and their maximum. */
+uint32_t measure_percentile_us(const uint32_t samples_us[MEASURE_SAMPLES], uint32_t *ret_peak_us);
+
 /* Returns the members of the current configuration, sorted by ID, with the figures that this member
  * knows. If the two ends of a link disagree, it has the worse figure. Works on any member. */
 void node_measure_matrix(const struct node *node, struct placement_matrix *ret_matrix);

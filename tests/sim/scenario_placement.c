@@ -466,6 +466,38 @@ static void test_loss_everywhere(struct scenario_run *s)
     scenario_expect(s, scenario_term(s) == term, "loss on all links caused an election");
 }
 
+/* The link between the followers delays a ping in every two seconds, and then none for ten. */
+static void test_lucky_link(struct scenario_run *s)
+{
+    uint32_t leader = start(s);
+    uint32_t a = scenario_other(s, leader, leader);
+    struct sim_link *link = sim_net_link(&s->sim->net, a, scenario_other(s, leader, a));
+    uint64_t term = scenario_term(s);
+    for (uint32_t i = 0; i < 10; i++) {
+        link->slow_us = 200 * MS;
+        scenario_advance(s, MEASURE_INTERVAL_MS);
+        link->slow_us = 0;
+        scenario_advance(s, 2000 - MEASURE_INTERVAL_MS);
+    }
+    for (uint32_t i = 0; i < node_count(s); i++)
+        sim_net_link(&s->sim->net, leader, i)->slow_us = 100 * MS;
+    scenario_advance(s, 10000);
+    scenario_expect(s, scenario_term(s) == term, "a link's run of luck moved the leader");
+    scenario_advance(s, 35000);
+    scenario_expect(s, scenario_term(s) > term, "the leader stayed after the link had recovered");
+}
+
+/* Unlike loss, a steady delay is known to be over as soon as the pings are fast. */
+static void test_recovered_link(struct scenario_run *s)
+{
+    uint32_t leader = start(s);
+    uint32_t follower = scenario_other(s, leader, leader);
+    set_gray(s, follower, GRAY_DELAY, true);
+    scenario_advance(s, 30000);
+    set_gray(s, follower, GRAY_DELAY, false);
+    begin_wait(s);
+}
+
 /* Simulated loss costs one retransmission. This adds TCP's backoff after repeated losses. */
 static void back_off_for(struct scenario_run *s, uint32_t from, uint32_t to, uint64_t for_ms)
 {
@@ -614,6 +646,9 @@ const struct scenario scenarios_of_placement[] = {
     { "same-fault-everywhere", "a fault of all members moves nothing", test_same_fault_everywhere,
       .nodes = 3 },
     { "loss-everywhere", "nor does packet loss on all links", test_loss_everywhere, .nodes = 3 },
+    { "lucky-link", "even if one of them loses nothing for a while", test_lucky_link, .nodes = 3 },
+    { "recovered-link", "but a past delay does not hold up a transfer", test_recovered_link,
+      .nodes = 3 },
     { "lossy-follower", "nor does packet loss at one follower", test_lossy_follower, .nodes = 3 },
     { "brief-faults", "freezes and short faults of the leader move nothing", test_brief_faults,
       .nodes = 3 },
