@@ -82,8 +82,9 @@ struct tls_file_status {
 
 struct tls_file_status tls_file_status(const struct tls *t, enum tls_file which); /* accepts NULL */
 
-/* Computes the digest that a filter reports once it has loaded this PEM file of certificates or
- * CRLs. It is derived from their SHA-256 hashes, and ignores their order and formatting. Blocks. */
-bool tls_file_digest(const char *path, uint64_t *ret_digest, struct error *error) MUST_USE;
+/* Computes the digest that a filter reports once it has loaded a file with these certificates or
+ * CRLs. It is derived from their SHA-256 hashes, and ignores their order and formatting. Returns
+ * false if the text has none. */
+bool tls_file_digest(struct slice pem, uint64_t *ret_digest) MUST_USE;
 
 #endif

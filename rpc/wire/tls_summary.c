@@ -87,14 +87,15 @@ bool tls_summary_finish(struct tls_summary *s, struct error *error)
     return !s->has_failed || error_set(error, "out of memory");
 }
 
-bool tls_file_digest(const char *path, uint64_t *ret_digest, struct error *error)
+bool tls_file_digest(struct slice pem, uint64_t *ret_digest)
 {
-    ERR_clear_error();
-    BIO *in = BIO_new_file(path, "rb");
+    struct error ignored;
+    BIO *in = pem.size <= INT_MAX ? BIO_new_mem_buf(pem.data, (int)pem.size) : NULL;
     STACK_OF(X509_INFO) *items = in ? PEM_X509_INFO_read_bio(in, NULL, NULL, NULL) : NULL;
     BIO_free(in);
+    ERR_clear_error();
     if (!items)
-        return tls_openssl_error(error, "cannot read", path);
+        return false;
     struct tls_summary s;
     tls_summary_init(&s);
     for (int i = 0; i < sk_X509_INFO_num(items); i++) {
@@ -102,10 +103,8 @@ bool tls_file_digest(const char *path, uint64_t *ret_digest, struct error *error
         tls_summary_add_crl(&s, sk_X509_INFO_value(items, i)->crl);
     }
     sk_X509_INFO_pop_free(items, X509_INFO_free);
-    if (!tls_summary_finish(&s, error))
+    if (!tls_summary_finish(&s, &ignored) || s.count == 0)
         return false;
-    if (s.count == 0)
-        return error_set(error, "%s has no PEM certificate or revocation list", path);
     *ret_digest = s.digest;
     return true;
 }

@@ -25,11 +25,24 @@ def test_the_life_of_a_cluster(machines):
     Lifetime(machines).run()
 
 
+def interrupted(flags, files):
+    """Returns a script that leaves the files as a run would that is killed just after it has installed them."""
+    return f"{APPLY} --files-only {flags}; cp prod/n1/{files} /srv/machines/10.0.0.1/etc/holdfast"
+
+
 def test_a_run_that_was_interrupted_before_the_nodes_loaded_their_files(machines):
     create(machines, 1)
-    install = "holdfastctl apply --yes --files-only prod {}; cp prod/n1/{} /srv/machines/10.0.0.1/etc/holdfast; " + APPLY
-    machines.sh(f"{APPLY} --rotate ca; " + install.format("--finish ca", "node.*"))
-    machines.sh("cp -r prod/app leaked; " + install.format("--revoke app", "revoked.crl"))
+    assert "No leader" not in machines.sh(f"{interrupted('--rotate ca', 'ca.crt')}; {APPLY}")
+    machines.sh(f"{interrupted('--finish ca', 'node.*')}; {APPLY}")
+    machines.sh(f"cp -r prod/app leaked; {interrupted('--revoke app', 'revoked.crl')}; {APPLY}")
+    assert "revoked" in refusal(machines, "holdfastctl --context leaked --dial-timeout 5s --command-timeout 5s get a")
+
+
+def test_a_file_that_the_node_cannot_load_is_installed_again(machines):
+    create(machines, 1)
+    machines.sh(f"""cp -r prod/app leaked; ssh 10.0.0.1 sudo chmod 600 /etc/holdfast/revoked.crl
+        {interrupted('--revoke app', 'revoked.crl')}""")
+    assert "Install the revocation list on n1" in machines.sh(APPLY)
     assert "revoked" in refusal(machines, "holdfastctl --context leaked --dial-timeout 5s --command-timeout 5s get a")
 
 

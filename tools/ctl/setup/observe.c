@@ -417,18 +417,22 @@ static bool has_digest(const Holdfastpb__CertificateStats *clients,
     return clients && peers && clients->digest == digest && peers->digest == digest;
 }
 
-bool observe_has_loaded(struct apply *a, const struct plan_machine *m, const char *name)
+/* Returns NULL if the node does not respond. */
+static const Holdfastpb__TlsStats *tls_stats_get(struct apply *a, const struct plan_machine *m,
+                                                 struct arena *arena)
 {
-    CTL_ARENA(arena);
-    const char *path = files_path(&a->deployment.files, str_format("%s/%s", m->name, name));
     struct ctl_error ignored;
-    uint64_t digest;
     Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
     request.after_ms = UINT64_MAX;
     const Holdfastpb__MemberStatsResponse *r =
-        ctl_call(observe_node(a, m), &ctl_member_stats, &request.base, &arena, &ignored);
-    const Holdfastpb__TlsStats *tls = r ? r->tls : NULL;
-    if (tls == NULL || !tls_file_digest(path, &digest, &ignored.cause))
+        ctl_call(observe_node(a, m), &ctl_member_stats, &request.base, arena, &ignored);
+    return r ? r->tls : NULL;
+}
+
+static bool is_loaded(const Holdfastpb__TlsStats *tls, const char *name, struct slice contents)
+{
+    uint64_t digest;
+    if (tls == NULL || !tls_file_digest(contents, &digest))
         return false;
     if (str_equal(name, DEPLOYMENT_CA_FILE))
         return has_digest(tls->clients_ca, tls->peers_ca, digest);
@@ -437,25 +441,47 @@ bool observe_has_loaded(struct apply *a, const struct plan_machine *m, const cha
                : has_digest(tls->clients, tls->peers, digest);
 }
 
-static bool has_loaded_all(struct apply *a, const struct plan_machine *m)
+bool observe_has_loaded(struct apply *a, const struct plan_machine *m, const char *name)
 {
-    return observe_has_loaded(a, m, DEPLOYMENT_CERT_FILE) &&
-           observe_has_loaded(a, m, DEPLOYMENT_CRL_FILE) &&
-           ((m->changes & PLAN_OLD_CA) || observe_has_loaded(a, m, DEPLOYMENT_CA_FILE));
+    CTL_ARENA(arena);
+    return is_loaded(tls_stats_get(a, m, &arena), name,
+                     files_get(&a->deployment.files, str_format("%s/%s", m->name, name)));
 }
 
-/* An interrupted run may have installed files that the nodes have yet to load. Planning before then
- * would report success too early, or mistake a rejected certificate for an outage. A node that is
- * about to get other files may be unable to respond without them, and that step waits for it. */
-static void reloads_await(struct apply *a)
+/* Returns the changes that would reinstall the files that the node is not known to use. */
+static unsigned unloaded_of(const struct remote *r, const Holdfastpb__TlsStats *tls)
 {
-    uint64_t end_ms = clock_now_ms() + RELOAD_MS;
-    for (struct plan_machine *m = a->facts.machines; m < a->facts.machines + a->facts.count; m++) {
-        if (m->service != PLAN_RUNNING || m->role == ROLE_SPARE ||
-            (m->changes & (PLAN_NEW_CA | PLAN_CERTIFICATE | PLAN_REVOCATIONS)))
+    const char *ca = DEPLOYMENT_CA_FILE, *cert = DEPLOYMENT_CERT_FILE, *crl = DEPLOYMENT_CRL_FILE;
+    return (is_loaded(tls, ca, remote_file(r, ca)) ? 0u : PLAN_NEW_CA) |
+           (is_loaded(tls, cert, remote_file(r, cert)) ? 0u : PLAN_CERTIFICATE) |
+           (is_loaded(tls, crl, remote_file(r, crl)) ? 0u : PLAN_REVOCATIONS);
+}
+
+/* An interrupted run may have installed files that the node has yet to load. Planning before then
+ * would take the next step too early, or mistake a rejected certificate for an outage. A file that
+ * the node has had time to load, but does not use, counts as not installed. */
+static bool reload_await(struct apply *a, struct plan_machine *m)
+{
+    static const char names[] =
+        DEPLOYMENT_CA_FILE " " DEPLOYMENT_CERT_FILE " " DEPLOYMENT_KEY_FILE " " DEPLOYMENT_CRL_FILE;
+    struct remote *r = &a->remotes[apply_position(a, m)];
+    uint64_t age_ms;
+    if (m->service != PLAN_RUNNING || m->role == ROLE_SPARE)
+        return true;
+    if (!remote_files_age(r, names, &age_ms, a->deployment.error))
+        return false;
+    for (uint64_t began_ms = clock_now_ms();; clock_sleep_ms(POLL_MS)) {
+        CTL_ARENA(arena);
+        bool is_overdue = age_ms + (clock_now_ms() - began_ms) >= RELOAD_MS;
+        const Holdfastpb__TlsStats *tls = tls_stats_get(a, m, &arena);
+        unsigned unloaded = unloaded_of(r, tls);
+        if (unloaded != 0 && !is_overdue)
             continue;
-        while (clock_now_ms() < end_ms && !has_loaded_all(a, m))
-            clock_sleep_ms(POLL_MS);
+        /* Installing the CAs first would withdraw the old one too early. */
+        if (m->changes & PLAN_OLD_CA)
+            unloaded &= ~(unsigned)PLAN_NEW_CA;
+        m->changes |= tls ? unloaded : 0;
+        return true;
     }
 }
 
@@ -464,9 +490,8 @@ bool observe(struct apply *a)
     if (!machines_list(a))
         return false;
     for (size_t i = 0; i < a->facts.count; i++)
-        if (!machine_observe(a, &a->facts.machines[i]))
+        if (!machine_observe(a, &a->facts.machines[i]) || !reload_await(a, &a->facts.machines[i]))
             return false;
-    reloads_await(a);
     a->facts.has_cluster = cluster_observe(a);
     return true;
 }

@@ -181,6 +181,21 @@ struct slice remote_file(const struct remote *r, const char *name)
     return (struct slice){ 0 };
 }
 
+/* A copy may preserve the modification time, but not the status change time. */
+bool remote_files_age(struct remote *r, const char *names, uint64_t *ret_age_ms,
+                      struct error *error)
+{
+    const char *age_s =
+        remote_run(r,
+                   str_format("cd " CONTEXT_NODE_DIR "\n"
+                              "newest=$(stat -L -c %%Z %s 2>/dev/null | sort -n | tail -n 1)\n"
+                              "echo $(($(date +%%s) - ${newest:-0}))",
+                              names),
+                   error);
+    *ret_age_ms = age_s && age_s[0] != '-' ? 1000 * strtoull(age_s, NULL, 10) : 0;
+    return age_s != NULL;
+}
+
 bool remote_install(struct remote *r, const struct file *files, bool restarts, struct error *error)
 {
     const char *writes = "";

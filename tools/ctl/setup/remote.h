@@ -39,6 +39,11 @@ bool remote_lock(struct remote *r, struct error *error) MUST_USE;
 bool remote_fetch(struct remote *r, struct error *error) MUST_USE;
 struct slice remote_file(const struct remote *r, const char *name); /* as files_get */
 
+/* Finds how long ago any of these files, separated by spaces, last changed. The resolution is one
+ * second. Missing files are ignored. */
+bool remote_files_age(struct remote *r, const char *names, uint64_t *ret_age_ms,
+                      struct error *error) MUST_USE;
+
 struct remote_data {
     bool exists; /* the node is more than blank */
     bool is_encrypted;

@@ -124,8 +124,13 @@ TestSuite(tls_trust, .init = begin, .fini = end);
 
 static uint64_t digest_of(const char *path)
 {
+    char pem[16 << 10];
+    FILE *file = fopen(path, "r");
+    cr_assert(file, "%s", path);
+    size_t size = fread(pem, 1, sizeof pem, file);
+    fclose(file);
     uint64_t digest;
-    cr_assert(tls_file_digest(path, &digest, &error), "%s", error.message);
+    cr_assert(tls_file_digest(slice_of(pem, size), &digest), "%s", path);
     return digest;
 }
 
@@ -153,9 +158,8 @@ Test(tls_trust, the_digest_ignores_order_and_duplicates)
     tls_refresh(tls);
     cr_expect_eq(digest_of("ca"), digest);
     cr_expect_eq(tls_file_status(tls, TLS_FILE_CA).digest, digest);
-    cr_expect_not(tls_file_digest("/dev/null", &digest, &error));
-    cr_expect_not(tls_file_digest("missing", &digest, &error));
-    cr_expect(strstr(error.message, "missing: No such file"), "%s", error.message);
+    cr_expect_not(tls_file_digest(slice_of_text("no PEM"), &digest));
+    cr_expect_not(tls_file_digest((struct slice){ 0 }, &digest));
 }
 
 /* ---- expiry ---- */
