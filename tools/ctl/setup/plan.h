@@ -31,8 +31,7 @@ enum plan_service {
     PLAN_RUNNING,
 };
 
-/* How a machine's files, or the TLS files that its node has loaded, differ from the generated ones.
- */
+/* How a machine's installed or loaded files differ from the generated ones. */
 enum plan_change {
     PLAN_NEW_CA = 1 << 0,
     PLAN_OLD_CA = 1 << 1,
