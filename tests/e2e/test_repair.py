@@ -140,6 +140,9 @@ def test_a_member_that_was_down_for_long_gets_a_snapshot():
         node = victim_of(cluster)
         node.stop()
         writers.wait(4000)
+        for other in cluster.nodes:
+            if other is not node:
+                flush(other)  # trims the log
         node.start().wait_for("receiving a snapshot")
         writes_for_a_while(writers)
         node.wait_for(INSTALLED, SNAPSHOT_WAIT_S).wait_ready()

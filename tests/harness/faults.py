@@ -161,7 +161,7 @@ def small_disk(size_mib):
 
 
 def flush(node):
-    """Forces a flush, which otherwise starts at 32 MiB, by way of Defragment."""
+    """Forces a flush, which may otherwise not start before 128 MiB, by way of Defragment."""
     with Rpc(node) as rpc:
         rpc.maintenance.Defragment(etcdrpc.DefragmentRequest(), timeout=WAIT_S)
 
