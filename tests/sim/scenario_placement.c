@@ -313,6 +313,20 @@ static void test_link_cut_after_a_delay(struct scenario_run *s)
     expect_served_by(s, EVERYONE, 4300); /* L1's 5 s must also allow for a distant successor */
 }
 
+/* The successor has to catch up, and then be told to campaign, over a slow link. */
+static void test_link_cut_and_slow_links(struct scenario_run *s)
+{
+    uint32_t old = start(s);
+    uint32_t slow_us = 300 * MS + (uint32_t)prng_below(&s->rng, 100 * MS);
+    scenario_advance(s, 3000);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        sim_net_link(&s->sim->net, old, i)->slow_us = sim_net_link(&s->sim->net, i, old)->slow_us =
+            slow_us;
+    cut(s, old, scenario_other(s, old, old));
+    write_for(s, 1u << old, 4500, STEP_MS);
+    expect_served_by(s, EVERYONE & ~(1u << old), 500);
+}
+
 static void test_link_cut_and_change(struct scenario_run *s)
 {
     uint32_t old = start(s);
@@ -632,6 +646,8 @@ const struct scenario scenarios_of_placement[] = {
     { "link-cut-after-a-delay", "the same if a ping on another link has just been late",
       test_link_cut_after_a_delay, .nodes = 3 },
     { "link-cut-of-five", "the same with five members", test_link_cut, .nodes = 5 },
+    { "link-cut-and-slow-links", "the same if the leader's other links are slow",
+      test_link_cut_and_slow_links, .nodes = 5 },
     { "link-cut-and-change", "also across a membership change", test_link_cut_and_change,
       .nodes = 5 },
     { "link-cut-and-failover", "a new leader with a broken link hands over at once",
