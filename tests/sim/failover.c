@@ -277,10 +277,14 @@ static void write_to_new_cluster(struct failover *t, int64_t min_revision)
         uint32_t node = promoted_leader(t);
         scenario_expect(&t->scenario_run, !is_too_late(t),
                         "failover: the new cluster accepts no writes");
-        if (node != SIM_DAEMONS_MAX && t->is_token_lost && t->is_token_rejected && t->is_healed)
-            scenario_login(&t->scenario_run, node, true);
-        if (node == SIM_DAEMONS_MAX || !call(t, node, "/etcdserverpb.KV/Put", &put.base, &revision))
+        if (node == SIM_DAEMONS_MAX)
             continue;
+        if (!call(t, node, "/etcdserverpb.KV/Put", &put.base, &revision)) {
+            /* The rejection shows that the connection works, so the login has to succeed. */
+            if (t->is_token_lost && t->is_token_rejected && t->is_healed)
+                scenario_login(&t->scenario_run, node, true);
+            continue;
+        }
         written++;
         scenario_expect(&t->scenario_run, revision > min_revision,
                         "failover: revision %ld was reused; the last one was %ld", (long)revision,
