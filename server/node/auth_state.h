@@ -5,7 +5,8 @@
  * The state becomes known in one of three cases, and stays known until the process exits:
  *   1. The node catches up: a member completes a ReadIndex, or a standby reaches the end of its
  *      source. The node record notes that this data directory has done so in its current
- *      role. A standby that becomes a member must therefore catch up again.
+ *      role. A standby that becomes a member must therefore catch up again, and so must a member
+ *      that has lost data.
  *   2. The node has no leader or source one election timeout after starting, but its data directory
  *      has caught up before, is not being repaired, and holds no unapplied change to users or
  *      roles. It then enforces what it enforced before the restart, like a partitioned follower.

@@ -9,6 +9,7 @@
 #include "server/node/replica/persist.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
+#include "server/node/replica/transition.h"
 #include "state/members/bootstrap.h"
 #include "storage/snapshot/switch.h"
 
@@ -286,6 +287,17 @@ static void repair_log(const struct node *node)
         log_text("votes", node_is_halted(node) || node->repair.discarded.index > 0 ? "yes" : "no"));
 }
 
+/* A member that has lost data serves no clients until it has reached a leader (auth_state.h). The
+ * repair may end before that, so the record has to carry this across a restart. */
+static enum exit_code caught_up_forget(struct node *node, struct error *error)
+{
+    if (node->repair.state == REPAIR_NONE || node_is_halted(node) ||
+        node->record.caught_up != CAUGHT_UP_AS_MEMBER)
+        return EXIT_CODE_OK;
+    node->record.caught_up = CAUGHT_UP_NEVER;
+    return node_record_save(node, error);
+}
+
 /* The journal has dropped the entries of the quarantined store, so the node now only has to
  * catch up. */
 static enum exit_code marker_advance(struct node *node, struct error *error)
@@ -482,6 +494,8 @@ enum exit_code node_recover(struct node *node, struct error *error)
     }
     if (code == EXIT_CODE_OK)
         code = marker_advance(node, error);
+    if (code == EXIT_CODE_OK)
+        code = caught_up_forget(node, error);
     if (code == EXIT_CODE_OK)
         code = node_core_recover(node, &state, &recovery, has_lost_log(node), error);
     node_persist_begin(node, recovery.hard);

@@ -51,7 +51,7 @@ enum node_origin {
 /* How far a new directory has come in replacing the old one (switch.h). */
 enum node_staging { STAGING_DONE, STAGING_BUILT, STAGING_COMMITTED, STAGING_COUNT };
 
-/* Whether the directory has ever had current users and roles (server/node/auth_state.h). */
+/* Whether the directory has had current users and roles (server/node/auth_state.h). */
 enum node_caught_up {
     CAUGHT_UP_NEVER,
     CAUGHT_UP_INHERITED, /* only the standby's directory that this one replaced */

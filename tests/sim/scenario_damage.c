@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "server/node/auth_state.h"
 #include "server/node/inspect.h"
 #include "server/node/replica/repair.h"
 #include "tests/sim/scenario.h"
@@ -294,6 +295,26 @@ static void test_marker_deleted(struct scenario_run *s)
     expect_recovery(s, c, BY_OPEN);
 }
 
+/* The journal still has the whole log, so the repair ends without any contact with a leader. */
+static void test_restart_after_repair(struct scenario_run *s)
+{
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t node = scenario_other(s, leader, leader);
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+    scenario_isolate(s, node);
+    damage(s, node, BY_OPEN);
+    expect_repaired(s, node);
+    sim_host_kill(scenario_host(s, node));
+    scenario_start_node(s, node);
+    scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
+    const struct node *n = sim_host_node(scenario_host(s, node));
+    scenario_expect(s, n && !node_auth_is_known(n), "it serves clients without having caught up");
+    scenario_heal(s);
+    scenario_reconnect(s);
+    scenario_put(s, node, "key", "value");
+}
+
 const struct scenario scenarios_of_damage[] = {
     { "damage-follower", "with one member down, a damaged follower keeps the quorum", test_follower,
       .nodes = 3 },
@@ -313,5 +334,7 @@ const struct scenario scenarios_of_damage[] = {
       .nodes = 3 },
     { "damage-marker-deleted", "deleting the repair marker does not undo a vote",
       test_marker_deleted, .nodes = 3 },
+    { "damage-then-restart", "a repaired member serves no clients until it has reached a leader",
+      test_restart_after_repair, .nodes = 3 },
     { 0 },
 };
