@@ -38,4 +38,14 @@ jobs:
         with:
           persist-credentials: false
       - run: make deps FOR=${{ matrix.target }}
+      # The other targets use Debian's gcc, which builds the releases.
+      - name: Install the compiler of tests/perf/baseline
+        if: matrix.target == 'perf-check'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          environment-name: gcc
+          create-args: -c conda-forge gcc_impl_linux-64=16.2.0
+          init-shell: none
+      - if: matrix.target == 'perf-check'
+        run: echo "CC=$MAMBA_ROOT_PREFIX/envs/gcc/bin/x86_64-conda-linux-gnu-gcc --sysroot=/" >>"$GITHUB_ENV"
       - run: make ${{ matrix.target }} WERROR=-Werror

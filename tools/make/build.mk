@@ -67,10 +67,13 @@ LLHTTP_CPPFLAGS := -isystem /usr/share/include/llhttp -DLLHTTP_STRICT_MODE=1
 LLHTTP_O        := $(addprefix $(B)/llhttp/,api.o http.o llhttp.o)
 endif
 
+# C23, by the name that Debian 12's compilers know too.
+STANDARD := -std=gnu2x
+
 # Generated and third-party code is not held to our warnings.
-GEN_CFLAGS   := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -w $(LIBRARY_CPPFLAGS) $(CPPFLAGS) $(CFLAGS)
+GEN_CFLAGS   := $(STANDARD) $(OPT) $(HARDEN) -fstack-protector-strong -w $(LIBRARY_CPPFLAGS) $(CPPFLAGS) $(CFLAGS)
 ALL_CPPFLAGS := -D_GNU_SOURCE -DHOLDFAST_VERSION='"$(VERSION)"' -I. -I$(B)/gen $(LIBRARY_CPPFLAGS) $(CPPFLAGS)
-ALL_CFLAGS   := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -pthread $(WARN) $(WERROR) $(CFLAGS)
+ALL_CFLAGS   := $(STANDARD) $(OPT) $(HARDEN) -fstack-protector-strong -pthread $(WARN) $(WERROR) $(CFLAGS)
 ALL_LDFLAGS  := $(OPT) -pthread -Wl,-z,relro,-z,now $(CFLAGS) $(LDFLAGS)
 ALL_LDLIBS   := $(LIBRARY_LIBS) -lresolv -lm $(LDLIBS)
 

@@ -157,7 +157,7 @@ $(B)/jepsen/load: $(call objects,jepsen/load) $(B)/lib/libholdfast.a $(LIB)
 
 $(B)/jepsen/%.so: jepsen/%.c
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(ALL_CPPFLAGS) -std=gnu17 -O2 $(WARN) $(WERROR) -shared -fPIC -o $@ $<
+	$(Q)$(CC) $(ALL_CPPFLAGS) $(STANDARD) -O2 $(WARN) $(WERROR) -shared -fPIC -o $@ $<
 
 .PHONY: unit-bin sim-bin crash-bin fuzz-bin e2e-bin
 unit-bin: $(UNIT)

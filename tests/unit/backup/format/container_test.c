@@ -39,7 +39,7 @@ static bool file_read(void *owner, uint64_t offset, uint8_t *to, size_t size)
 
 static struct age_identity identities[2];
 static struct age_recipient recipients[2];
-static const struct signing_key signing_key = { .secret = "not a secret: it is in this test" };
+static const struct signing_key signing_key = { .secret = "not a secret: it is in the test" };
 static struct signer signer;
 
 static void setup(void)

@@ -325,7 +325,7 @@ Test(bench_session, rejects_malformed_frames)
 {
     static const struct {
         const char *what;
-        uint8_t bytes[24];
+        uint8_t bytes[32];
         size_t size;
     } rows[] = {
         { "HTTP/1", "HTTP/1.1 400 Bad Request", 24 },
