@@ -3,7 +3,6 @@
 import os
 import re
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -27,9 +26,9 @@ def go_programs():
 
 @pytest.fixture(scope="module")
 def python(tmp_path_factory):
-    """The version is not pinned, because the point is to test what a reader gets today."""
+    """Neither Python nor the client is pinned, because the point is to test what a reader gets today."""
     venv = tmp_path_factory.mktemp("venv")
-    subprocess.run([sys.executable, "-m", "venv", venv], check=True)
+    subprocess.run(["python3", "-m", "venv", venv], check=True)
     subprocess.run([venv / "bin/pip", "install", re.search(r"`pip install (\S+)`", PAGE)[1]], check=True)
     return venv / "bin/python"
 
