@@ -47,9 +47,10 @@ static void reseal(uint8_t *file, size_t size)
 
 static void run(struct slice input)
 {
-    static struct age_identity identity = { .key = "not a secret: it is in this test" };
+    static struct age_identity identity;
     static uint8_t bytes[FUZZ_INPUT_BYTES_MAX];
     static bool has_recipient;
+    memcpy(identity.key, "not a secret: it is in this test", sizeof identity.key);
     has_recipient = has_recipient || age_identity_recipient(&identity, &identity.recipient);
     struct fuzz_reader r = { input };
     unsigned kind = fuzz_u8(&r);
