@@ -39,7 +39,7 @@ static bool file_read(void *owner, uint64_t offset, uint8_t *to, size_t size)
 
 static struct age_identity identities[2];
 static struct age_recipient recipients[2];
-static const struct signing_key signing_key = { .secret = "not a secret: it is in the test" };
+static struct signing_key signing_key;
 static struct signer signer;
 
 static void setup(void)
@@ -47,6 +47,7 @@ static void setup(void)
     for (int i = 0; i < 2; i++)
         cr_assert(age_identity_make(&identities[i]) &&
                   age_identity_recipient(&identities[i], &recipients[i]));
+    memcpy(signing_key.secret, "not a secret: it is in this test", sizeof signing_key.secret);
     cr_assert(signing_key_signer(&signing_key, &signer));
 }
 
