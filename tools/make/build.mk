@@ -69,6 +69,9 @@ endif
 
 # C23, by the name that Debian 12's compilers know too.
 STANDARD := -std=gnu2x
+# Since GCC 15, { 0 } clears only the first member of a union. protobuf-c's code relies on it for all.
+ZERO_INIT := -fzero-init-padding-bits=all
+STANDARD += $(shell $(CC) $(ZERO_INIT) -fsyntax-only -xc /dev/null 2>/dev/null && echo $(ZERO_INIT))
 
 # Generated and third-party code is not held to our warnings.
 GEN_CFLAGS   := $(STANDARD) $(OPT) $(HARDEN) -fstack-protector-strong -w $(LIBRARY_CPPFLAGS) $(CPPFLAGS) $(CFLAGS)

@@ -195,3 +195,12 @@ Test(pb_arena, depth_check_respects_message_boundaries)
         cr_assert_eq(fits, rows[i].fits, "%s", rows[i].what);
     }
 }
+
+/* The decoder frees whatever pointer it finds in a oneof, whose first member may be shorter. */
+Test(pb_arena, a_new_message_has_no_garbage_in_a_oneof)
+{
+    Etcdserverpb__Compare compare;
+    memset(&compare, 0xbe, sizeof compare);
+    etcdserverpb__compare__init(&compare);
+    cr_assert_null(compare.value.data);
+}
