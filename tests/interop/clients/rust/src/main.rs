@@ -55,7 +55,9 @@ async fn compaction(c: &mut Client) -> Done {
 }
 
 async fn watches(c: &mut Client) -> Done {
-    let (mut watcher, mut watched) = c.watch("w/", Some(WatchOptions::new().with_prefix().with_prev_key())).await?;
+    let mut watched = c.watch("w/", Some(WatchOptions::new().with_prefix().with_prev_key())).await?;
+    let created = watched.message().await?.ok_or("the watch stream closed")?;
+    expect(created.created(), &created)?;
     c.put("w/a", "1", None).await?;
     c.delete("w/a", None).await?;
     let mut seen = Vec::new();
@@ -64,10 +66,10 @@ async fn watches(c: &mut Client) -> Done {
         seen.extend(response.events().iter().map(|e| e.event_type()));
     }
     expect(seen == [EventType::Put, EventType::Delete], &seen)?;
-    watcher.request_progress().await?;
+    watched.request_progress().await?;
     let progress = watched.message().await?.ok_or("the watch stream closed")?;
     expect(progress.events().is_empty(), &progress)?;
-    watcher.cancel().await?;
+    watched.cancel(created.watch_id()).await?;
     let canceled = watched.message().await?.ok_or("no response to the cancellation")?;
     expect(canceled.canceled(), &canceled)
 }
