@@ -6,6 +6,7 @@
 #include "lease.pb-c.h"
 #include "operations.pb-c.h"
 #include "tests/sim/auth_workload.h"
+#include "tests/sim/go_stream.h"
 #include "tests/sim/rbac_clients.h"
 #include "tests/sim/scenario.h"
 
@@ -582,6 +583,24 @@ static void test_password_set_again(struct scenario_run *s)
     scenario_expect(s, a->is_ok, "the new token was rejected: %s", a->text);
 }
 
+/* That client also logs in before it reopens a watch stream, and must retry a login that fails for
+ * lack of a leader (L2). */
+static void test_login_times_out(struct scenario_run *s)
+{
+    enum { SERVER_TIMEOUT_MS_MAX = 60 * 1000 };
+    scenario_start(s);
+    scenario_enable_auth(s);
+    scenario_heal(s);
+    uint32_t node = (uint32_t)prng_below(&s->rng, s->sim->options.node_count);
+    scenario_isolate(s, node);
+    s->patience_ms = SERVER_TIMEOUT_MS_MAX;
+    struct scenario_op *op = login_begin(s, node, root_name);
+    const struct scenario_response *a = scenario_await(s, op);
+    scenario_expect(s, op->call.outcome == SIM_RESPONDED && !a->is_ok, "the login was not refused");
+    scenario_expect(s, !go_stream_halts_watches(&op->call),
+                    "the Go client gives up its watches: %s", a->text);
+}
+
 /* Requests that a partitioned member has admitted wait for the leader. By the time they continue,
  * authentication is enabled. */
 static void test_late_admin(struct scenario_run *s)
@@ -717,6 +736,8 @@ const struct scenario scenarios_of_users[] = {
       test_password_changed, .nodes = 3 },
     { "password-set-again", "a login during which the password is set again gets a valid token",
       test_password_set_again, .nodes = 3 },
+    { "login-times-out", "a login that times out does not end the Go client's watches",
+      test_login_times_out, .nodes = 3 },
     { "late-admin", "any request that has waited is authorised again", test_late_admin,
       .nodes = 3 },
     { "permission-revoked",
