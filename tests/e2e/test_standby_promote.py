@@ -152,8 +152,11 @@ def test_a_promotion_fails_if_a_standby_with_less_data_has_won(archived, standby
     try:
         for node in standby, winner:
             node.start().wait_ready()
+        holdfastctl(archived.endpoints, "put", "key", "kept")
+        wait_until(lambda: has_value(winner, "key", "kept"), "the winner has not caught up")
         winner.stop()
         holdfastctl(archived.endpoints, "put", "key", "lost")
+        lost_revision = revision_of(archived.endpoints)
         wait_until(lambda: has_value(standby, "key", "lost"), "the write was not replicated")
         for node in archived.nodes:
             node.kill()
@@ -161,6 +164,7 @@ def test_a_promotion_fails_if_a_standby_with_less_data_has_won(archived, standby
         winner.start().wait_for("cannot follow the archive")
         holdfastctl(winner.endpoint, "standby", "promote", "--without-archive")
         holdfastctl(winner.endpoint, "put", "key", "new")
+        assert revision_of(winner.endpoint) == BUMP + lost_revision
         targets = [standby, winner]
 
         def route(method, request):
