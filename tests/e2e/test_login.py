@@ -104,7 +104,7 @@ def test_a_stale_password_does_not_lock_out_its_address(node):
     for _ in range(12):
         assert [login_json(node, "127.0.0.1", "ann", "stale") for _ in range(BURST)] == [400] * BURST
         assert login_json(node, "127.0.0.1", "ann", "ann's") == 200
-    assert metric(node, "holdfast_password_guesses_total") == 1
+        assert metric(node, "holdfast_password_guesses_total") == 1
     assert metric(node, "holdfast_logins_failed_total") == 12 * BURST
 
 

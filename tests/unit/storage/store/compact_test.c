@@ -29,6 +29,9 @@ TestSuite(store_compact, .init = setup, .fini = teardown);
 /* Flushes the memtable and compacts. Returns true if compaction is still pending. */
 static bool flush(int64_t compact_revision, uint64_t rows_max)
 {
+    enum { FLUSHES_MAX = 10000 }; /* per test, which would otherwise loop forever */
+    static int flushes;
+    cr_assert_lt(++flushes, FLUSHES_MAX, "the compaction does not finish");
     struct store_flush f = store_rig_flush_of(&rig, memtable, NULL, 0);
     f.state.revision = model.revision;
     f.state.compact_revision = compact_revision;
