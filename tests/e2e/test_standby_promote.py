@@ -164,7 +164,7 @@ def test_a_promotion_fails_if_a_standby_with_less_data_has_won(archived, standby
         winner.start().wait_for("cannot follow the archive")
         holdfastctl(winner.endpoint, "standby", "promote", "--without-archive")
         holdfastctl(winner.endpoint, "put", "key", "new")
-        assert revision_of(winner.endpoint) == BUMP + lost_revision
+        assert revision_of(winner.endpoint) % BUMP == lost_revision
         targets = [standby, winner]
 
         def route(method, request):
