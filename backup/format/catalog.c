@@ -327,12 +327,22 @@ void catalog_done(struct catalog *c)
     *c = (struct catalog){ 0 };
 }
 
+struct catalog_end catalog_end_after(const struct base *base, struct catalog_end log)
+{
+    if (log.index <= base->pos.index)
+        return (struct catalog_end){ base->revision, base->wall_ms, base->pos.index };
+    /* An entry is stamped when it is proposed, so one that was in flight during the base backup
+     * follows it with an earlier time. A larger difference is taken for a fast clock, which must
+     * not hide a stale log. */
+    if (!timestamps_go_back(base->wall_ms, log.wall_ms))
+        log.wall_ms = max_u64(log.wall_ms, base->wall_ms);
+    return log;
+}
+
 struct catalog_end catalog_end(const struct catalog *c)
 {
-    if (c->base_count == 0 || c->last.last.index > c->bases[c->base_count - 1].pos.index)
-        return (struct catalog_end){ c->last.revision, c->last.wall_max_ms, c->last.last.index };
-    const struct base *base = &c->bases[c->base_count - 1];
-    return (struct catalog_end){ base->revision, base->wall_ms, base->pos.index };
+    const struct catalog_end log = { c->last.revision, c->last.wall_max_ms, c->last.last.index };
+    return c->base_count > 0 ? catalog_end_after(&c->bases[c->base_count - 1], log) : log;
 }
 
 /* ---- revision bump ---- */

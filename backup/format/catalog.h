@@ -138,6 +138,9 @@ struct catalog_end {
 };
 struct catalog_end catalog_end(const struct catalog *c);
 
+/* Returns where a replay from `base` ends, if the contiguous log ends at `log`. */
+struct catalog_end catalog_end_after(const struct base *base, struct catalog_end log);
+
 /* Returns the position of the file that should contain an entry, or segment_count if there is
  * none. */
 size_t catalog_find(const struct catalog *c, uint64_t index);

@@ -18,7 +18,10 @@
 #include "backup/format/object_path.h"
 #include "raft/types.h"
 
-enum { SEGMENT_ENTRIES_MAX = 16384 }; /* pruning relies on this */
+enum {
+    SEGMENT_ENTRIES_MAX = 16384, /* pruning relies on this */
+    TIMESTAMPS_SKEW_MS = 1000,   /* the clocks of successive leaders may differ by this much */
+};
 
 struct segment {
     struct timeline_id timeline;
@@ -36,6 +39,12 @@ struct segment {
     uint64_t state_hash_before; /* before the first entry; set only by the log sender */
     uint64_t state_hash;        /* after the last entry */
 };
+
+/* Whether two timestamps, given in log order, show that a clock was wrong. */
+static inline bool timestamps_go_back(uint64_t earlier_ms, uint64_t later_ms)
+{
+    return earlier_ms > later_ms + TIMESTAMPS_SKEW_MS;
+}
 
 /* Returns the number in the name of a log tail. Identical entries yield the same number. */
 static inline uint64_t segment_tail_number(const struct segment *tail)

@@ -21,16 +21,9 @@
 #include "backup/restore/worker_pool.h"
 
 enum {
-    TIMESTAMPS_SKEW_MS = 1000,  /* the clocks of successive leaders may differ by this much */
     TIMESTAMPS_SPARE_BASES = 7, /* base backups before a time that are checked for a later one */
     TIMESTAMPS_SCAN_SEGMENTS = 8192, /* over two hours, at one segment per second */
 };
-
-/* Whether two timestamps, given in log order, show that a clock was wrong. */
-static inline bool timestamps_go_back(uint64_t earlier_ms, uint64_t later_ms)
-{
-    return earlier_ms > later_ms + TIMESTAMPS_SKEW_MS;
-}
 
 struct timestamps_before {
     uint64_t newest_ms;  /* the highest timestamp; 0: there is no log */

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "backup/format/keys.h"
-#include "backup/restore/timestamps.h"
+#include "backup/format/segment.h"
 #include "base/buffer.h"
 #include "base/histogram.h"
 #include "base/number.h"

@@ -226,6 +226,30 @@ Test(verify, the_window_ends_at_the_first_gap_after_an_intact_base_backup)
     cr_assert_eq(check().until_ms, 0);
 }
 
+/* Appends entries that are stamped `early_ms` before the newest base backup. */
+static uint64_t end_after_early_entries(uint64_t early_ms)
+{
+    struct catalog catalog;
+    archive_rig_log(&rig, 5, 4 * DAY_MS - early_ms);
+    archive_rig_catalog(&rig, &catalog);
+    uint64_t end_ms = catalog_end(&catalog).wall_ms;
+    catalog_done(&catalog);
+    cr_assert_eq(check().until_ms, end_ms);
+    return end_ms;
+}
+
+Test(verify, a_write_in_flight_during_a_base_backup_does_not_shorten_the_window)
+{
+    archive_rig_base(&rig, 4 * DAY_MS);
+    cr_assert_eq(end_after_early_entries(69), 4 * DAY_MS);
+}
+
+Test(verify, a_base_backup_from_a_fast_clock_does_not_extend_the_window)
+{
+    archive_rig_base(&rig, 4 * DAY_MS);
+    cr_assert_eq(end_after_early_entries(DAY_MS), 3 * DAY_MS);
+}
+
 /* ---- gaps next to base backups ---- */
 
 Test(verify, the_first_segment_after_a_base_backup_is_needed)
