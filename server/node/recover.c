@@ -99,11 +99,8 @@ static bool is_sole_member(const struct node *node)
 static enum exit_code marker_error(const struct node *node, enum repair_marker_err err,
                                    struct error *error)
 {
-    enum exit_code code = err == REPAIR_MARKER_E_VERSION   ? EXIT_CODE_VERSION
-                          : err == REPAIR_MARKER_E_NOSPACE ? EXIT_CODE_NO_SPACE
-                                                           : EXIT_CODE_IO;
-    return node_error_set(error, code, "cannot use the data directory", node->options.data_dir,
-                          repair_marker_strerror(err));
+    return node_error_set(error, node_marker_exit_code(err), "cannot use the data directory",
+                          node->options.data_dir, repair_marker_strerror(err));
 }
 
 /* Whether this start has to delete the data, instead of keeping it (replica/discard.h). */

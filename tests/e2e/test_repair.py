@@ -115,22 +115,38 @@ def inherited(node):
         return os.getpriority(os.PRIO_PROCESS, pid), signals, limits.read()
 
 
+def crash_a_flush(cluster, node):
+    """The only key is in memory, so the flush thread is the first to hit the missing pages."""
+    with Rpc(leader_of(cluster)) as rpc:
+        rpc.put(b"k", b"in memory")
+        with Rpc(node) as victim:
+            victim.get(b"k")
+        os.truncate(os.path.join(node.member_dir, "snap", "db"), 8192)
+        for _ in range(34):
+            rpc.put(b"k", os.urandom(1 << 20))
+
+
 def test_a_process_reexecuted_by_a_flush_matches_a_fresh_one():
-    """The flush thread has a low priority and blocks signals. The only key is in memory, so that thread is
-    the first to hit the missing pages."""
+    """The flush thread has a low priority and blocks signals."""
     with Cluster(3) as cluster:
         node = victim_of(cluster.start())
         fresh = inherited(node)
-        with Rpc(leader_of(cluster)) as rpc:
-            rpc.put(b"k", b"in memory")
-            with Rpc(node) as victim:
-                victim.get(b"k")
-            os.truncate(os.path.join(node.member_dir, "snap", "db"), 8192)
-            for _ in range(34):
-                rpc.put(b"k", os.urandom(1 << 20))
+        crash_a_flush(cluster, node)
         node.wait_for(REPAIRED, SNAPSHOT_WAIT_S)
         wait_until(lambda: inherited(node) == fresh, f"{inherited(node)} is not {fresh}")
         node.stop()
+
+
+def test_a_member_that_cannot_save_its_repair_marker_is_repaired_later():
+    """It must not exit with 7, after which systemd would not restart it."""
+    with Cluster(3) as cluster:
+        node = victim_of(cluster.start())
+        obstacle = os.path.join(node.member_dir, "repair.new")
+        os.mkdir(obstacle)
+        crash_a_flush(cluster, node)
+        assert node.wait_exit() == 8, node.log
+        os.rmdir(obstacle)
+        node.start().wait_for(REPAIRED, SNAPSHOT_WAIT_S)
 
 
 def test_a_member_that_was_down_for_long_gets_a_snapshot():

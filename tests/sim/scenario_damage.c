@@ -315,6 +315,34 @@ static void test_restart_after_repair(struct scenario_run *s)
     scenario_put(s, node, "key", "value");
 }
 
+/* The exit code must name the disk's problem, since a supervisor does not restart a member whose
+ * data it takes for unrepairable. */
+static void test_marker_fails(struct scenario_run *s)
+{
+    uint32_t node = begin(s, false).damaged;
+    struct sim_host *h = scenario_host(s, node);
+    for (int i = 0; i < 2 && !scenario_has_failed(s); i++) {
+        bool is_full = i == 0;
+        h->disk_faults.is_full = is_full;
+        h->disk_faults.write_errors_ppm = is_full ? 0 : 1000000;
+        damage(s, node, BY_FLUSH);
+        while (h->proc && !scenario_has_failed(s))
+            scenario_advance(s, STEP_MS);
+        scenario_expect(s,
+                        h->exit_code == (is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO) &&
+                            !strstr(h->exit_text.message, "restarting"),
+                        "it exited with code %d: %s", (int)h->exit_code, h->exit_text.message);
+        h->disk_faults.is_full = false;
+        h->disk_faults.write_errors_ppm = 0;
+        scenario_start_node(s, node);
+        expect_serves(s, node);
+    }
+    damage(s, node, BY_FLUSH); /* it meets the damage again */
+    expect_repaired(s, node);
+    expect_serves(s, node);
+    scenario_heal(s);
+}
+
 const struct scenario scenarios_of_damage[] = {
     { "damage-follower", "with one member down, a damaged follower keeps the quorum", test_follower,
       .nodes = 3 },
@@ -334,6 +362,8 @@ const struct scenario scenarios_of_damage[] = {
       .nodes = 3 },
     { "damage-marker-deleted", "deleting the repair marker does not undo a vote",
       test_marker_deleted, .nodes = 3 },
+    { "damage-marker-fails", "a member that cannot save its repair marker is repaired later",
+      test_marker_fails, .nodes = 3 },
     { "damage-then-restart", "a repaired member serves no clients until it has reached a leader",
       test_restart_after_repair, .nodes = 3 },
     { 0 },

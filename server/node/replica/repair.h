@@ -6,6 +6,9 @@
 #include "server/node/replica/module.h"
 #include "storage/disk/repair_marker.h"
 
+/* Returns the exit code for a marker that cannot be read or saved. */
+enum exit_code node_marker_exit_code(enum repair_marker_err err);
+
 /* Restarts the node because it cannot go on with its damaged store. It then runs halted, with its
  * log, until server/cluster/scrub.h starts the repair. Without other voters, it only stops. */
 void node_fail_damaged(struct node *node, const char *what, const char *why);
