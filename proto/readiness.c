@@ -1,6 +1,7 @@
 #include "proto/readiness.h"
 
 #define BLOCKED "cannot be promoted: "
+#define UNWRITABLE "would reject writes once promoted: "
 
 const char *readiness_text(enum readiness_state state)
 {
@@ -16,6 +17,9 @@ const char *readiness_text(enum readiness_state state)
         [READINESS_DIVERGED] = BLOCKED "its data has diverged from the cluster's",
         [READINESS_AUTH] = BLOCKED "it refuses clients",
         [READINESS_GROUP] = BLOCKED "it lacks a majority of its group",
+        [READINESS_QUOTA] = UNWRITABLE "the data fills its --quota-backend-bytes",
+        [READINESS_DISK] = UNWRITABLE "its disk is nearly full",
+        [READINESS_READ_ONLY] = UNWRITABLE "the cluster has a READONLY alarm",
     };
     return texts[state];
 }

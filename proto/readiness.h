@@ -19,7 +19,7 @@ enum readiness_state {
     READINESS_UNCHECKED,
     READINESS_READY,
     READINESS_STALE, /* the last check passed, but the next one is overdue */
-    /* In the remaining states, a promotion would hang or be refused. */
+    /* In the next states, a promotion would hang or be refused. */
     READINESS_UNREADABLE,
     READINESS_UNWRITABLE,
     READINESS_KEYS,
@@ -28,6 +28,10 @@ enum readiness_state {
     READINESS_DIVERGED,
     READINESS_AUTH,
     READINESS_GROUP,
+    /* In these, it would complete, but the new cluster would reject writes. */
+    READINESS_QUOTA,
+    READINESS_DISK,
+    READINESS_READ_ONLY,
     READINESS_STATES,
 };
 

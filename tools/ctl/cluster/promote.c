@@ -14,6 +14,9 @@ static const struct flag keep_revisions_flag =
          "do not bump the revision; safe only if no writes were lost");
 static const struct flag force_flag =
     FLAG("force", FLAG_BOOL, "false", "promote even if the old cluster still responds");
+static const struct flag stopped_flag =
+    FLAG("old-members-stopped", FLAG_BOOL, "false",
+         "confirm that the old members serve no clients, instead of at the prompt");
 static const struct flag without_archive_flag = FLAG(
     "without-archive", FLAG_BOOL, "false",
     "promote even if the archive is unreachable or has a gap; changes that only it has are lost");
@@ -135,6 +138,6 @@ const struct ctl_command ctl_standby_promote_command = {
     .examples = "holdfastctl standby promote --endpoints s1:2379",
     .is_action = true,
     .run = standby_promote_run,
-    .flags = CTL_COMMAND_FLAGS(&keep_revisions_flag, &force_flag, &without_archive_flag,
-                               &standby_instead_of_flag),
+    .flags = CTL_COMMAND_FLAGS(&keep_revisions_flag, &stopped_flag, &force_flag,
+                               &without_archive_flag, &standby_instead_of_flag),
 };
