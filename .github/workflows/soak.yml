@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [seeds, scenarios, sanitized, fleet, conformance, mutants]
+        part: [seeds, scenarios, sanitized, fleet, history, conformance, mutants]
     container:
       image: buildpack-deps:bookworm # Debian 12, with git and make
       options: --privileged --init # as in ci.yml
@@ -25,6 +25,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0 # the part `history` builds earlier versions
       - uses: ./.github/actions/toolchain
       - run: make deps FOR=soak
       - if: matrix.part == 'conformance'

@@ -2,7 +2,7 @@
 
 PYTEST = HOLDFAST_BUILD=$(B) $(PYTHON) -m pytest -q -p no:cacheprovider -c tests/e2e/pytest.ini
 
-SOAKS := seeds scenarios sanitized fleet conformance mutants
+SOAKS := seeds scenarios sanitized fleet history conformance mutants
 .PHONY: check test test-slow soak $(SOAKS:%=soak-%) lint format lock
 
 check: have-test ## quick tests, for use while editing
@@ -19,7 +19,7 @@ test-slow: have-test-slow ## the other tests that .ci/run runs for each change
 	+@$(BUILD) SAN=1 sim-bin
 	@tests/run slow
 
-soak: ## the nightly tests: all, or PART=seeds (MINUTES=30), scenarios, sanitized, fleet, conformance, mutants
+soak: ## the nightly tests: all, or PART=seeds (MINUTES=30), scenarios, sanitized, fleet, history, conformance, mutants
 	+@$(MAKE) --no-print-directory --keep-going $(if $(filter -j%,$(MAKEFLAGS)),-j1) \
 		$(addprefix soak-,$(or $(PART),$(SOAKS)))
 
@@ -41,6 +41,10 @@ soak-fleet: MINUTES := 30
 soak-fleet: have-e2e peers
 	+@$(BUILD) e2e-bin
 	@HOLDFAST_FLEET_MINUTES=$(MINUTES) HOLDFAST_FLEET_SEED=$$(date +%s) $(PYTEST) -s tests/e2e/test_fleet.py
+
+soak-history: have-soak-history
+	+@$(BUILD) e2e-bin
+	@tests/run e2e $(B) '' tests/history
 
 soak-conformance: conformance
 soak-mutants: mutants
