@@ -1,12 +1,12 @@
 /* older_format.h: how to refuse data in a format that is no longer read
- * (docs/internals/formats.md). Snapshot files are in etcd's format, so every version reads them. */
+ * (docs/internals/formats.md). tools/ctl/convert has the only code that reads any. */
 #ifndef BASE_OLDER_FORMAT_H
 #define BASE_OLDER_FORMAT_H
 
 /* Follows the name of the data: "the store " OLDER_FORMAT_TEXT. */
-#define OLDER_FORMAT_TEXT                                                                        \
-    "was written by an older version, in a format that this one does not read; run the cluster " \
-    "with that version, take a snapshot with `holdfastctl snapshot save`, and restore it with "  \
-    "this version, using new data directories and a new backup repository"
+#define OLDER_FORMAT_TEXT                                                                         \
+    "was written by an older version, in a format that this one does not read; stop the "         \
+    "cluster, and convert the data of 1.0.0-rc.1 with `holdfastctl convert`. For the steps, and " \
+    "for earlier versions, see docs/how-to/upgrade.md"
 
 #endif

@@ -80,6 +80,7 @@ struct container_keys {
     size_t identity_count;
     const struct signer *signers; /* the trusted signers */
     size_t signer_count;          /* 0: accept any signer, and unsigned files */
+    uint32_t format; /* for a converter: an older one with the same layout; 0: the current one */
 };
 
 struct container_source {

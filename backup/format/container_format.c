@@ -102,8 +102,8 @@ bool container_preamble_encode(uint8_t *to, struct slice header, const struct si
     return true;
 }
 
-enum container_err container_preamble_parse(struct slice bytes, struct slice *ret_header,
-                                            struct signer *ret_signer)
+enum container_err container_preamble_parse(struct slice bytes, uint32_t format,
+                                            struct slice *ret_header, struct signer *ret_signer)
 {
     if (bytes.size < CONTAINER_PREAMBLE_BYTES || get_le32(bytes.data) != SKIPPABLE ||
         memcmp(bytes.data + AT_MAGIC, preamble_magic, MAGIC_BYTES) != 0)
@@ -114,9 +114,9 @@ enum container_err container_preamble_parse(struct slice bytes, struct slice *re
         get_le64(bytes.data + AT_CHECKSUM) !=
             checksum(slice_of(bytes.data + AT_MAGIC, size - AT_MAGIC), 0))
         return CONTAINER_E_DAMAGED;
-    uint32_t format = get_le32(bytes.data + AT_FORMAT);
-    if (format != CONTAINER_FORMAT)
-        return format < CONTAINER_FORMAT ? CONTAINER_E_OLDER : CONTAINER_E_VERSION;
+    uint32_t found = get_le32(bytes.data + AT_FORMAT);
+    if (found != (format != 0 ? format : CONTAINER_FORMAT))
+        return found < CONTAINER_FORMAT ? CONTAINER_E_OLDER : CONTAINER_E_VERSION;
     if (header_bytes > CONTAINER_HEADER_BYTES_MAX || header_bytes != size - AT_HEADER)
         return CONTAINER_E_DAMAGED;
     *ret_header = slice_of(bytes.data + AT_HEADER, header_bytes);
@@ -128,7 +128,7 @@ enum container_err container_preamble_decode(struct slice bytes, struct slice *r
                                              struct signer *ret_signer)
 {
     uint8_t hash[SIGNATURE_HASH_BYTES];
-    enum container_err err = container_preamble_parse(bytes, ret_header, ret_signer);
+    enum container_err err = container_preamble_parse(bytes, 0, ret_header, ret_signer);
     if (err != CONTAINER_OK)
         return err;
     if (!hash_two(*ret_header, slice_of(NULL, 0), hash))

@@ -53,9 +53,11 @@ enum container_err container_preamble_decode(struct slice bytes, struct slice *r
                                              struct signer *ret_signer) MUST_USE;
 
 /* The same without verifying the header's signature, for a caller that goes on to
- * container_index_decode. The signature there covers the whole preamble. */
-enum container_err container_preamble_parse(struct slice bytes, struct slice *ret_header,
-                                            struct signer *ret_signer) MUST_USE;
+ * container_index_decode. The signature there covers the whole preamble. `format` is as in
+ * struct container_keys. */
+enum container_err container_preamble_parse(struct slice bytes, uint32_t format,
+                                            struct slice *ret_header, struct signer *ret_signer)
+    MUST_USE;
 
 /* Returns CONTAINER_E_SIGNER unless `signers` is empty or includes `signer`. */
 enum container_err container_signer_check(const struct signer *signer, const struct signer *signers,

@@ -148,7 +148,7 @@ static enum container_err preamble_open(struct container_reader *r, struct slice
     r->preamble = slice_of(preamble, capacity);
     enum container_err err = plain_read(r, 0, preamble, capacity);
     if (err == CONTAINER_OK)
-        err = container_preamble_parse(r->preamble, &r->header, ret_signer);
+        err = container_preamble_parse(r->preamble, keys->format, &r->header, ret_signer);
     if (err != CONTAINER_OK)
         return err;
     r->preamble.size = CONTAINER_PREAMBLE_BYTES + r->header.size;

@@ -186,18 +186,26 @@ static void state_advance(struct machine_state *state, struct raft_pos pos,
 
 /* ---- cluster-wide tables ---- */
 
+static enum machine_err row_write(struct machine_write *w, enum machine_table table,
+                                  struct slice key, struct kv_record record)
+{
+    uint64_t hash = w->m->state.cluster_hash;
+    enum keyspace_err err = keyspace_row_write(&w->entry, table, key, record, &hash);
+    if (w->m->state.cluster_hash != MACHINE_CLUSTER_HASH_PAUSED)
+        w->m->state.cluster_hash = hash;
+    return err_of(err);
+}
+
 enum machine_err machine_row_put(struct machine_write *w, enum machine_table table,
                                  struct slice key, struct slice row)
 {
-    struct kv_record record = { .value = row };
-    return err_of(keyspace_row_write(&w->entry, table, key, record, &w->m->state.cluster_hash));
+    return row_write(w, table, key, (struct kv_record){ .value = row });
 }
 
 enum machine_err machine_row_remove(struct machine_write *w, enum machine_table table,
                                     struct slice key)
 {
-    struct kv_record record = { .tombstone = true };
-    return err_of(keyspace_row_write(&w->entry, table, key, record, &w->m->state.cluster_hash));
+    return row_write(w, table, key, (struct kv_record){ .tombstone = true });
 }
 
 /* ---- the pending entry ---- */

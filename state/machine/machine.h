@@ -69,6 +69,13 @@ uint64_t machine_converted_hash(struct raft_pos applied, int64_t revision);
 /* Their feature level, which must not depend on the version that converts a member. */
 enum { MACHINE_LEVEL_CONVERTED = 1 };
 
+/* Members that are converted from 1.0.0-rc.1 start at different indexes too, and that version wrote
+ * other bytes into some cluster-wide rows. Their cluster hash is therefore this constant, which no
+ * entry changes until a leader of a later version has proposed a feature level. That version's own
+ * proposals are converted to level 0, which pauses the hash in any replay that passes one. The hash
+ * of the data never pauses. */
+constexpr uint64_t MACHINE_CLUSTER_HASH_PAUSED = 0x312e637220726f66;
+
 struct machine;
 
 /* Whether no key has been written since the cluster was created, or converted from etcd. A

@@ -10,7 +10,8 @@
 static void cluster_hash_extend(struct machine_write *w)
 {
     struct machine_state *state = &w->m->state;
-    state->cluster_hash = checksum(w->entry.payload, state->cluster_hash);
+    if (state->cluster_hash != MACHINE_CLUSTER_HASH_PAUSED)
+        state->cluster_hash = checksum(w->entry.payload, state->cluster_hash);
 }
 
 static enum machine_err member_change(struct machine *m, const struct membership_member *member)
@@ -66,7 +67,8 @@ enum machine_err machine_apply_feature_level(struct machine_write *w,
         return MACHINE_E_UNKNOWN;
     if (level > state->feature_level)
         state->feature_level = level;
-    cluster_hash_extend(w);
+    state->cluster_hash =
+        level == 0 ? MACHINE_CLUSTER_HASH_PAUSED : checksum(w->entry.payload, state->cluster_hash);
     return MACHINE_OK;
 }
 

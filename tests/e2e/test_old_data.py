@@ -110,7 +110,7 @@ def files_in(directory):
 def test_an_older_data_directory_is_refused_and_left_alone(old):
     before = files_in(old.data_dir)
     old.start().wait_for(OLDER)
-    assert old.wait_exit() == 11 and "holdfastctl snapshot save" in old.log
+    assert old.wait_exit() == 11 and "holdfastctl convert" in old.log
     assert files_in(old.data_dir) == before
 
 

@@ -87,3 +87,32 @@ Test(machine_level, the_old_release_stops_at_the_raise)
     cr_assert_eq(raise_level(old_level + 1), MACHINE_E_UNKNOWN);
     cr_assert_eq(machine_state(rig.machine)->feature_level, old_level);
 }
+
+static uint64_t cluster_hash_after_alarm(bool is_on)
+{
+    Holdfastpb__AlarmChange alarm = HOLDFASTPB__ALARM_CHANGE__INIT;
+    alarm.member_id = 1;
+    alarm.type = MACHINE_ALARM_NOSPACE;
+    alarm.is_on = is_on;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
+    command.alarm = &alarm;
+    cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
+    return machine_state(rig.machine)->cluster_hash;
+}
+
+Test(machine_level, zero_pauses_the_cluster_hash_until_the_next_level)
+{
+    uint64_t data_hash = machine_state(rig.machine)->state_hash;
+    cr_assert_eq(raise_level(0), MACHINE_OK);
+    cr_assert_eq(machine_state(rig.machine)->feature_level, old_level);
+    cr_assert_eq(cluster_hash_after_alarm(true), MACHINE_CLUSTER_HASH_PAUSED);
+    cr_assert_eq(cluster_hash_after_alarm(false), MACHINE_CLUSTER_HASH_PAUSED);
+    cr_assert_eq(machine_rig_put(&rig, make_put(&rig.arena, "key", "value")), ETCD_OK);
+    cr_assert_neq(machine_state(rig.machine)->state_hash, data_hash);
+
+    cr_assert_eq(raise_level(old_level), MACHINE_OK);
+    uint64_t resumed = machine_state(rig.machine)->cluster_hash;
+    cr_assert_neq(resumed, MACHINE_CLUSTER_HASH_PAUSED);
+    cr_assert_neq(cluster_hash_after_alarm(true), resumed);
+}
