@@ -27,6 +27,7 @@ struct node_group_contact {
     uint64_t polls;          /* count */
     uint64_t reports;        /* count */
     struct raft_pos applied; /* in the last report */
+    uint32_t capacity;       /* likewise */
 };
 /* `position` is that of the standby in --initial-cluster. */
 const struct node_group_contact *node_group_contact(const struct node *node, uint32_t position);
