@@ -17,4 +17,10 @@ const struct client_method client_kv_range_stream = {
     .reads_only = true,
 };
 
+const struct client_method client_repair = {
+    .path = "/holdfastpb.Operations/Repair",
+    .request = &etcdserverpb__txn_request__descriptor,
+    .response = &etcdserverpb__txn_response__descriptor,
+};
+
 CLIENT_TOOL_METHODS(CLIENT_METHOD_DEFINE)

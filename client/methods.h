@@ -12,8 +12,8 @@ struct client_method {
     bool reads_only; /* safe to retry after any failure */
 };
 
-/* Not in the table, because it shares its request type with Range. */
-extern const struct client_method client_kv_range_stream;
+/* Not in the table, because they share their request types with Range and Txn. */
+extern const struct client_method client_kv_range_stream, client_repair;
 
 /* Columns: name, path, common prefix of the request and response types, reads_only. */
 #define CLIENT_CORE_METHODS(X)                                                                \
@@ -57,6 +57,7 @@ extern const struct client_method client_kv_range_stream;
       false)                                                                                       \
     X(base_backup, "holdfastpb.Operations/BaseBackup", holdfastpb__base_backup_, true)             \
     X(incidents, "holdfastpb.Operations/Incidents", holdfastpb__incidents_, true)                  \
+    X(repairs, "holdfastpb.Operations/Repairs", holdfastpb__repairs_, true)                        \
     X(log_position, "holdfastpb.Operations/LogPosition", holdfastpb__log_position_, true)          \
     X(fence_status, "holdfastpb.Operations/FenceStatus", holdfastpb__fence_status_, true)          \
     X(switchover, "holdfastpb.Operations/Switchover", holdfastpb__switchover_, true)               \

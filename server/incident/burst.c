@@ -142,10 +142,31 @@ static struct incident *join(struct incidents *list, struct incident *x, struct 
     return kept;
 }
 
+/* A job that overwrites keys and deletes a few in between, or the reverse, may also begin or end
+ * with one of those few. Its incident spans them, but does not count them. */
+static void other_kind_include(const struct bursts *b, const struct stream *of, struct extent *e)
+{
+    for (const struct stream *s = b->streams; s < b->streams + BURST_STREAMS; s++) {
+        const struct tally *t = &s->burst;
+        if (s->role != STREAM_SMALL || s->deletes == of->deletes ||
+            t->first_revision > e->last_revision || t->last_revision < e->first_revision ||
+            elapsed(t->first_ms, e->first_ms) > QUIET_MS_MIN ||
+            elapsed(e->last_ms, t->last_ms) > QUIET_MS_MIN || strcmp(s->place.user, e->user) != 0 ||
+            !slice_equal(extent_prefix(&s->place), extent_prefix(e)))
+            continue;
+        if (t->first_revision < e->first_revision)
+            e->first_revision = t->first_revision;
+        if (t->last_revision > e->last_revision)
+            e->last_revision = t->last_revision;
+    }
+}
+
 static void stream_end(struct bursts *b, struct stream *s)
 {
     uint64_t last_id = b->list.last_id;
     struct incident *i = record(b, s, tally_shown(s)), *partner;
+    if (i)
+        other_kind_include(b, s, &i->extent);
     s->role = STREAM_FREE;
     b->live--;
     while (i && (partner = partner_find(b, i))) {
@@ -177,10 +198,13 @@ static void stream_cut(struct bursts *b, struct stream *s)
 
 /* ---- streams ---- */
 
+/* A small burst may be the slow start of a large one, unless it mostly deletes keys that are newer
+ * than itself, as a queue does. */
 static bool has_ended(const struct stream *s, uint64_t wall_ms)
 {
-    return elapsed(s->burst.last_ms, wall_ms) >
-           (is_large(&s->burst) ? s->burst.quiet_ms : QUIET_MS_MAX);
+    const struct tally *t = &s->burst;
+    bool is_queue = t->counts[INCIDENT_DELETIONS] > 2 * t->counts[INCIDENT_KEYS];
+    return elapsed(t->last_ms, wall_ms) > (is_large(t) || is_queue ? t->quiet_ms : QUIET_MS_MAX);
 }
 
 /* Returns the stream of the request under one of its directories, or else a slot to replace. */

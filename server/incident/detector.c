@@ -7,6 +7,7 @@
 #include "server/incident/alert.h"
 #include "server/incident/burst.h"
 #include "server/incident/similarity.h"
+#include "state/machine/repair.h"
 #include "storage/kv/changes.h"
 
 enum {
@@ -53,6 +54,7 @@ struct detector {
     size_t stamp, stamp_count;
     struct sampler samplers[2][SAMPLERS]; /* for overwrites and for deletions */
     struct incidents replicated;
+    struct repairs repairs; /* from `next` on */
     uint8_t row[INCIDENTS_ROW_BYTES_MAX];
     struct trail_clock clock;
     struct trail_stamp stamps[TRAIL_STAMPS];
@@ -141,6 +143,10 @@ bool detector_begin(struct detector *d, const struct machine *m, uint64_t wall_m
     d->read.revision = last;
     memcpy(&d->replicated, list,
            offsetof(struct incidents, items) + list->count * sizeof *list->items);
+    const struct repairs *repairs = machine_repairs(m);
+    size_t first_run = repairs_find_from(repairs, d->next.main);
+    d->repairs.count = repairs->count - first_run;
+    memcpy(d->repairs.runs, repairs->runs + first_run, d->repairs.count * sizeof *repairs->runs);
     d->clock = trail->clock;
     d->stamp = 0;
     d->stamp_count = trail_copy(trail, d->next.main, d->stamps);
@@ -288,7 +294,7 @@ static bool history_read(struct detector *d)
         if (change.mod.main == d->next.main && change.mod.sub < d->next.sub)
             continue; /* a memtable can only be entered at the start of a revision */
         d->cost += 1 + (change.key.size + change.value.size) / BYTES_PER_COST;
-        if (change.tombstone || change.version > 1)
+        if ((change.tombstone || change.version > 1) && !repairs_have(&d->repairs, change.mod.main))
             change_add(d, &change);
         d->next = (struct kv_revision){ change.mod.main, change.mod.sub + 1 };
     }

@@ -309,6 +309,7 @@ uint64_t node_used_bytes(const struct node *node);
 const struct machine_alarms *node_alarms(const struct node *node);
 const struct replication_slots *node_repl_slots(const struct node *node);
 const struct incidents *node_incidents(const struct node *node);
+const struct repairs *node_repairs(const struct node *node); /* state/machine/repair.h */
 const struct succession *node_succession(const struct node *node);
 const struct lineage *node_lineage(const struct node *node);
 bool node_was_restored_to_latest(const struct node *node); /* state/lifecycle/record.h */

@@ -4,6 +4,7 @@
 #include "server/node/replica/propose.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
+#include "state/machine/repair.h"
 
 void node_submit(struct node *node, struct request *request)
 {
@@ -88,6 +89,11 @@ struct keyspace *node_keyspace(const struct node *node)
 const struct machine_alarms *node_alarms(const struct node *node)
 {
     return machine_alarms(node->machine);
+}
+
+const struct repairs *node_repairs(const struct node *node)
+{
+    return machine_repairs(node->machine);
 }
 
 const struct incidents *node_incidents(const struct node *node)

@@ -431,6 +431,7 @@ static bool command_may_overtake(const struct keyspace *ks, const Holdfastpb__Co
                put_is_disjoint(&t, command->put);
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
     case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_REPAIR:
         return txn_is_disjoint(&t, command->txn);
     case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
         return keys_are_disjoint(&t, command->delete_range->key, command->delete_range->range_end);

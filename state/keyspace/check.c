@@ -470,6 +470,7 @@ enum etcd_error check_command(const Holdfastpb__Command *command, struct arena *
         return check_delete_range(command->delete_range);
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
     case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_REPAIR:
         return check_txn(command->txn, CHECK_TXN_OPS_MAX, arena);
     case HOLDFASTPB__COMMAND__COMMAND_REPLAY:
         return check_replay(command->replay, arena);

@@ -43,14 +43,15 @@ static inline bool command_is_compressed(Holdfastpb__Command__CommandCase comman
            command == HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN;
 }
 
-/* Returns the case of the plain command. The two share a member of the union, so code that reads no
- * values can treat them alike. */
+/* Returns the case of the plain command, also for a repair. The two share a member of the union, so
+ * code that reads no values can treat them alike. */
 static inline Holdfastpb__Command__CommandCase command_plain_case(
     const Holdfastpb__Command *command)
 {
     if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_PUT)
         return HOLDFASTPB__COMMAND__COMMAND_PUT;
-    return command->command_case == HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN
+    return command->command_case == HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN ||
+                   command->command_case == HOLDFASTPB__COMMAND__COMMAND_REPAIR
                ? HOLDFASTPB__COMMAND__COMMAND_TXN
                : command->command_case;
 }

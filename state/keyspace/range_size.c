@@ -1,6 +1,7 @@
 #include "state/keyspace/range_size.h"
 
 #include "proto/pb_arena.h"
+#include "state/keyspace/compressed.h"
 #include "state/keyspace/internal.h"
 #include "state/keyspace/range.h"
 
@@ -63,8 +64,7 @@ static bool command_measure(struct measure *m, const Holdfastpb__Command *comman
 {
     if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE)
         return range_measure(m, command->delete_range->key, command->delete_range->range_end);
-    return (command->command_case == HOLDFASTPB__COMMAND__COMMAND_TXN ||
-            command->command_case == HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN) &&
+    return command_plain_case(command) == HOLDFASTPB__COMMAND__COMMAND_TXN &&
            txn_measure(m, command->txn);
 }
 

@@ -151,6 +151,7 @@ static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *
         break;
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
     case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_REPAIR:
         read_ahead_txn(t, command->txn);
         break;
     case HOLDFASTPB__COMMAND__COMMAND_REPLAY:

@@ -19,8 +19,8 @@
 
 #include "state/keyspace/keyspace.h"
 
-/* The first byte of each row's key, on disk and in snapshots. A number is never reused. 1, 4, 13
- * and 14 are tables of the state machine. */
+/* The first byte of each row's key, on disk and in snapshots. A number is never reused. 1, 4 and
+ * 13 to 15 are tables of the state machine. */
 enum keyspace_table {
     KEYSPACE_TABLE_LEASES = 2,
     KEYSPACE_TABLE_LEASE_KEYS = 3, /* the keys that are attached to each lease */

@@ -4,6 +4,7 @@
 
 #include "state/keyspace/apply.h"
 #include "state/machine/machine.h"
+#include "state/machine/repair.h"
 #include "state/machine/witness_terms.h"
 
 /* Cluster-wide tables. They share their numbers with enum keyspace_table. */
@@ -12,6 +13,7 @@ enum machine_table {
     MACHINE_TABLE_REPL_SLOTS = 4,
     MACHINE_TABLE_INCIDENTS = 13,
     MACHINE_TABLE_WITNESS_TERMS = 14,
+    MACHINE_TABLE_REPAIRS = 15,
 };
 
 /* An entry that has spilled goes through SPILLED, COMPLETE and PUBLISHING. A background delete
@@ -55,6 +57,7 @@ struct machine {
     struct raft_pos partial; /* its position if it continues in the next slice, else index 0 */
     struct pending_entry pending;
     struct incidents incidents;
+    struct repairs repairs;
 };
 
 /* One slice of an entry. */
@@ -69,7 +72,7 @@ enum machine_err machine_row_put(struct machine_write *w, enum machine_table tab
 enum machine_err machine_row_remove(struct machine_write *w, enum machine_table table,
                                     struct slice key) MUST_USE;
 
-/* Executes a cluster-wide command in a single slice; reply may be NULL. */
+/* Executes a cluster-wide command in a single slice, except for a repair; reply may be NULL. */
 typedef enum machine_err machine_apply_fn(struct machine_write *w,
                                           const Holdfastpb__Command *command,
                                           struct command_reply *reply);
@@ -85,11 +88,15 @@ machine_apply_fn machine_apply_incident; /* incident.c */
 
 keyspace_load_fn machine_alarm_load;
 keyspace_load_fn machine_incidents_load;
+keyspace_load_fn machine_repair_load;
 keyspace_load_fn machine_witness_terms_load;
 keyspace_load_fn replication_slot_load;
 
 /* Call with the first entry of each term. */
 enum machine_err machine_witness_terms_on_term(struct machine_write *w) MUST_USE;
+
+/* Marks the entry's revision as a repair. Call it once the entry has changed its keys. */
+enum machine_err machine_repair_record(struct machine_write *w) MUST_USE;
 
 /* Applies a RAFT_ENTRY_CONFIG. */
 enum machine_err machine_apply_config(struct machine_write *w, uint64_t index) MUST_USE;

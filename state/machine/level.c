@@ -2,11 +2,10 @@
 
 uint32_t machine_level_max(void)
 {
-    return 1;
+    return MACHINE_LEVEL_1_0;
 }
 
 uint32_t machine_level_needed(Holdfastpb__Command__CommandCase command)
 {
-    (void)command;
-    return 1;
+    return command == HOLDFASTPB__COMMAND__COMMAND_REPAIR ? MACHINE_LEVEL_1_0 : MACHINE_LEVEL_FIRST;
 }

@@ -34,6 +34,7 @@ static enum machine_err create(struct machine **ret_m, struct kv *kv, struct mem
         { MACHINE_TABLE_REPL_SLOTS, replication_slot_load },
         { MACHINE_TABLE_INCIDENTS, machine_incidents_load },
         { MACHINE_TABLE_WITNESS_TERMS, machine_witness_terms_load },
+        { MACHINE_TABLE_REPAIRS, machine_repair_load },
         { 0 },
     };
     struct machine *m = calloc(1, sizeof *m);
@@ -383,6 +384,13 @@ static enum machine_err apply_bump_revision(struct machine_write *w,
     return err == MACHINE_OK ? succession_on_bump(w, command->bump_revision) : err;
 }
 
+static enum machine_err apply_repair(struct machine_write *w, const Holdfastpb__Command *command,
+                                     struct command_reply *reply)
+{
+    enum machine_err err = err_of(keyspace_apply_txn(&w->entry, command, reply));
+    return err == MACHINE_OK && w->entry.sub > 0 ? machine_repair_record(w) : err;
+}
+
 static const struct {
     enum access_need need;
     keyspace_apply_fn *apply;
@@ -422,6 +430,8 @@ static const struct {
                                                .apply_cluster = machine_apply_unfence },
     [HOLDFASTPB__COMMAND__COMMAND_INCIDENT] = { ACCESS_ADMIN,
                                                 .apply_cluster = machine_apply_incident },
+    [HOLDFASTPB__COMMAND__COMMAND_REPAIR] = { ACCESS_ADMIN, .is_write = true,
+                                              .apply_cluster = apply_repair },
 };
 
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
@@ -463,6 +473,7 @@ bool machine_is_routine(struct slice payload)
     case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
     case HOLDFASTPB__COMMAND__COMMAND_COMPRESSED_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_REPAIR:
     case HOLDFASTPB__COMMAND__COMMAND_COMPACTION:
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT:
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE:

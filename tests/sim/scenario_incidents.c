@@ -1,7 +1,9 @@
 /* Incidents across elections, snapshots and power failures. */
 #include <stdio.h>
 
+#include "proto/pb_value.h"
 #include "state/machine/incident.h"
+#include "state/machine/repair.h"
 #include "tests/sim/scenario.h"
 
 enum { KEYS = 60, DETECTION_MS = 20000 };
@@ -84,10 +86,57 @@ static void test_background_delete(struct scenario_run *s)
     expect_incident(s, revision, revision);
 }
 
+static int64_t repair(struct scenario_run *s, uint32_t node, const char *key)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    put.key = pb_of_slice(slice_of_text(key));
+    op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    op.request_put = &put;
+    txn.success = (Etcdserverpb__RequestOp *[]){ &op };
+    txn.n_success = 1;
+    const struct scenario_response *response =
+        scenario_await(s, scenario_begin(s, node, "/holdfastpb.Operations/Repair", &txn.base));
+    scenario_expect(s, response->is_ok, "the repair failed: %s", response->text);
+    return sim_host_inspect(scenario_host(s, node))->state->revision;
+}
+
+/* One member is down meanwhile, and catches up from a snapshot. */
+static void test_repairs(struct scenario_run *s)
+{
+    uint32_t leader = start_and_fill(s), away = (leader + 1) % 3, follower = (leader + 2) % 3;
+    int64_t revisions[KEYS] = {};
+    sim_host_kill(scenario_host(s, away));
+    for (uint32_t i = 0; i < KEYS && !scenario_has_failed(s); i++) {
+        revisions[i] = repair(s, follower, key_of(i));
+        scenario_put(s, leader, "other", "value");
+    }
+    scenario_advance(s, DETECTION_MS);
+    if (scenario_has_failed(s))
+        return;
+    scenario_expect(s, node_incidents(daemon_node(scenario_host(s, leader)->daemon))->count == 0,
+                    "the repairs are listed as an incident");
+    scenario_write_bulk(s, leader);
+    scenario_heal(s);
+    sim_host_cut_power(scenario_host(s, follower));
+    sim_host_power_on(scenario_host(s, follower));
+    scenario_heal(s);
+    scenario_advance(s, DETECTION_MS);
+    for (uint32_t n = 0; n < 3 && !scenario_has_failed(s); n++) {
+        const struct repairs *r = node_repairs(daemon_node(scenario_host(s, n)->daemon));
+        for (uint32_t i = 0; i < KEYS; i++)
+            scenario_expect(s, repairs_have(r, revisions[i]) && !repairs_have(r, revisions[i] + 1),
+                            "node %u has the wrong mark for repair %u", n, i);
+    }
+}
+
 const struct scenario scenarios_of_incidents[] = {
     { "incident-failover", "a burst that spans an election is one alert, which every member keeps",
       test_failover, .nodes = 3 },
     { "incident-background", "a background delete is an incident of one revision",
       test_background_delete, .nodes = 3 },
+    { "incident-repairs", "repairs are no incident, and every member keeps their marks",
+      test_repairs, .nodes = 3 },
     { 0 },
 };

@@ -159,7 +159,10 @@ static bool txn_encode(struct workload_process *p, const struct check_op *op)
     txn.success = ops[1];
     txn.n_failure = op->branches[0].count;
     txn.failure = ops[0];
-    return request_pack(p, "/etcdserverpb.KV/Txn", &txn.base);
+    /* A repair must be like any other transaction, and the state hashes cover its mark. */
+    bool is_repair = p->op % 4 == 0;
+    return request_pack(p, is_repair ? "/holdfastpb.Operations/Repair" : "/etcdserverpb.KV/Txn",
+                        &txn.base);
 }
 
 /* Returns true if the operation is sent as a plain request rather than a transaction. */

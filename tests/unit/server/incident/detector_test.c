@@ -246,6 +246,26 @@ Test(incident, a_slow_start_belongs_to_the_job_but_an_earlier_write_does_not)
     expect_listed("app/rows/", 100, 0);
 }
 
+Test(incident, the_finished_jobs_of_a_queue_do_not_begin_a_later_incident)
+{
+    for (uint32_t n = 2000; n < 2060; n++) {
+        key_write("app/rows/#", n, JSON, 0);
+        key_write("app/rows/#", n, GONE, 0);
+        advance(20);
+    }
+    advance(45000);
+    sweep("app/rows/#", 0, 100, GONE, 1);
+    int64_t first = world.first;
+    cr_assert_eq(expect_listed("app/rows/", 100, 0)->extent.first_revision, first);
+}
+
+Test(incident, it_spans_the_few_deletions_among_its_overwrites)
+{
+    for (uint32_t n = 0; n <= 100; n++)
+        sweep("app/rows/#", n, n + 1, n % 10 == 0 ? GONE : ZEROED, 1);
+    expect_listed("app/rows/", 90, 0);
+}
+
 Test(incident, a_job_in_batches_or_in_many_directories_is_one_incident)
 {
     fill("users/#/profile", 300);
