@@ -2,16 +2,21 @@
 """tests/e2e/save_data.py NAME: saves in `data` what this version writes, and every later 1.x must read.
 
     NAME.tar.xz, NAME-encrypted.tar.xz   a data directory, and its archive with the keys
+    NAME-SITE.tar.xz                     each of the sites in save_sites.py
     NAME.frames                          peer messages of a running cluster
     NAME.schema                          the protobuf descriptors
 
-The files named 1.0 are those of 1.0.0-rc.2. For each later release, add the name to test_old_data.py and to
-unit/rpc/peer/golden_test.c.
+A file that exists is never replaced. The keys in these files are generated for them, and protect nothing.
+
+The files named 1.0 are those of 1.0.0-rc.2. For each later release, add the name to RELEASES in harness/saved.py and to
+unit/rpc/peer/golden_test.c. To add a new kind of site to an earlier release, run that release's programs:
+
+    HOLDFAST_BUILD=$(tools/make/old-build dc837811) tests/e2e/save_data.py 1.0
 """
 
 import contextlib
+import functools
 import glob
-import os
 import pathlib
 import select
 import socket
@@ -23,70 +28,11 @@ import tempfile
 import threading
 import types
 
-from harness import etcdrpc as pb
 from harness import layout
 from harness.backup import Backup, wait_archived
-from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, run, wait_until
-from harness.faults import flush
-from harness.rpc import Client, Put, txn
-
-DATA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "data")
-PEER_URL = "http://127.0.0.1:2380"  # unused: a single member dials no peers
-KEY = "b5" * 32  # of the encrypted data directory
-LEASE, LEASE_TTL_S = 0x7e57, 3_000_000_000
-COMPRESSIBLE = b"a value that is compressed where it arrives " * 200
-
-
-class SavedNode(Node):
-    """A single-member cluster. The peer URL is stored in its data, so it must be the same on every
-    machine."""
-
-    def __init__(self, name, directory, *flags):
-        super().__init__(name, directory, *free_ports(2), ["--initial-cluster", f"{name}={PEER_URL}", *flags])
-
-    def command(self):
-        command = super().command()
-        command[command.index("--initial-advertise-peer-urls") + 1] = PEER_URL
-        return command
-
-
-def key_flags(directory):
-    path = os.path.join(directory, "key")
-    with open(path, "w", opener=lambda *given: os.open(*given, 0o600), encoding="ascii") as file:
-        file.write(KEY + "\n")
-    return ["--encryption-key", f"file:{path}"]
-
-
-def fill_store(node):
-    """Writes every kind of row: key history, repeated writes of one key, a long key, a lease, an incident and users."""
-    with Client(node.endpoint) as client:
-        for i in range(200):
-            client.put(b"key/%03d" % i, b"value %d" % i)
-        for i in range(0, 200, 2):
-            client.put(b"key/%03d" % i, b"second %d" % i)
-        for i in range(50):
-            client.put(b"counter", b"%d" % i)
-        client.put(b"long" + b"x" * 600, b"y" * 9000)
-        client.send(txn(success=[Put(key=b"both/a", value=b"1"), Put(key=b"both/b", value=b"2")]))
-        client.delete(b"key/010", range_end=b"key/020")
-        pb.LeaseStub(client.channel).LeaseGrant(pb.LeaseGrantRequest(TTL=LEASE_TTL_S, ID=LEASE), timeout=WAIT_S)
-        client.put(b"leased", b"1", lease=LEASE)
-        client.compact(150)
-        client.send(txn(success=[Put(key=b"board/%d" % i, value=b"post") for i in range(100)]))
-        client.delete(b"board/", range_end=b"board0")
-    wait_until(lambda: b'deleted under "board/"' in holdfastctl(node.endpoint, "undo").stdout)
-    for command in ("user add root:secret", "user grant-role root root", "user add ann:pass", "role add reader",
-                    "role grant-permission reader read key/ --prefix", "user grant-role ann reader"):
-        holdfastctl(node.endpoint, *command.split())
-    flush(node)
-
-
-def fill_journal(node):
-    with Client(node.endpoint) as client:
-        for i in range(20):
-            client.put(b"journal/%d" % i, b"value %d" % i)
-        client.put(b"compressed", COMPRESSIBLE)
-        client.put(b"leased/late", b"1", lease=LEASE)
+from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, run, wait_until
+from harness.saved import COMPRESSIBLE, DATA, LEASE, SavedNode, fill_journal, fill_store, key_flags
+from save_sites import SITES, save_site
 
 
 def pack(node, path):
@@ -168,10 +114,14 @@ def save_schema(path):
 
 
 def main(name):
-    save_directory(f"{DATA}/{name}.tar.xz", False)
-    save_directory(f"{DATA}/{name}-encrypted.tar.xz", True)
-    save_frames(f"{DATA}/{name}.frames")
-    save_schema(f"{DATA}/{name}.schema")
+    savers = {".tar.xz": functools.partial(save_directory, is_encrypted=False),
+              "-encrypted.tar.xz": functools.partial(save_directory, is_encrypted=True),
+              **{f"-{site}.tar.xz": functools.partial(save_site, site) for site in SITES},
+              ".frames": save_frames, ".schema": save_schema}
+    for suffix, save in savers.items():
+        if not (path := DATA / (name + suffix)).exists():
+            save(path)
+            print(f"{path}: {path.stat().st_size} bytes")
 
 
 if __name__ == "__main__":
