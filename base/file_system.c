@@ -34,6 +34,22 @@ struct file_system file_system_of(int fd)
     return (struct file_system){ .name = "unknown" };
 }
 
+bool file_system_is_local(const char *path)
+{
+    static constexpr uint32_t magics[] = {
+        EXT4_SUPER_MAGIC,      XFS_SUPER_MAGIC,      BTRFS_SUPER_MAGIC,
+        F2FS_SUPER_MAGIC,      TMPFS_MAGIC,          RAMFS_MAGIC,
+        OVERLAYFS_SUPER_MAGIC, 0x2fc12fc1 /* ZFS */, 0xca451a4e /* bcachefs */,
+    };
+    struct statfs disk;
+    if (statfs(path, &disk) != 0)
+        return false;
+    for (size_t i = 0; i < sizeof magics / sizeof *magics; i++)
+        if (magics[i] == (uint32_t)disk.f_type)
+            return true;
+    return false;
+}
+
 /* The root of a user namespace is an ordinary user to the file system. It can be recognized because
  * the kernel's own files appear to belong to another user. */
 static bool is_real_root(void)

@@ -17,6 +17,9 @@ struct file_system {
 
 struct file_system file_system_of(int fd);
 
+/* Whether `path` is known to be on a disk of this machine, or in its memory. */
+bool file_system_is_local(const char *path);
+
 /* Return the bytes that this process can still write, or -1 if the file system does not say. */
 int64_t file_system_free_bytes(const char *path);
 int64_t file_system_free_bytes_of(int fd);

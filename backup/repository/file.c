@@ -21,7 +21,9 @@
 #include <unistd.h>
 
 #include "backup/repository/kind.h"
+#include "backup/repository/local.h"
 #include "backup/repository/name_batch.h"
+#include "base/file_system.h"
 
 #define UNFINISHED ".unfinished"
 
@@ -743,3 +745,9 @@ const struct repository_kind repository_file_kind = {
     .remove = file_remove,
     .stored_ms = file_stored_ms,
 };
+
+bool repository_url_is_local(const char *url)
+{
+    size_t size = strlen(repository_file_kind.scheme);
+    return strncmp(url, repository_file_kind.scheme, size) == 0 && file_system_is_local(url + size);
+}

@@ -7,6 +7,7 @@
 #include "base/number.h"
 #include "proto/pb_value.h"
 #include "server/archiver/handover.h"
+#include "server/archiver/internal.h"
 #include "server/archiver/inventory.h"
 #include "server/cluster/leader_rpc.h"
 
@@ -215,6 +216,14 @@ struct archive_status archives_status(const struct archives *all)
     worst.restore_ms = restore_ms;
     worst.drill_age_ms = drill_age_ms;
     return worst;
+}
+
+bool archives_are_local(const struct archives *all)
+{
+    for (size_t i = 0; i < all->count; i++)
+        if (!all->items[i]->chain.job.is_local)
+            return false;
+    return true;
 }
 
 const struct inventory *archives_inventory(struct archives *all)

@@ -1,5 +1,6 @@
 #include "server/archiver/repository_job.h"
 
+#include "backup/repository/local.h"
 #include "base/assert.h"
 #include "base/number.h"
 #include "server/cluster/move.h"
@@ -32,6 +33,7 @@ static bool repository_prepare(struct repository_job *job)
         if (o->open(&opened, o->url, &job->error) != REPOSITORY_OK)
             return false;
         repository_keys_set(opened, o->keys);
+        job->is_local = repository_url_is_local(o->url);
         /* Stored before is_stopped is read, so that either this thread sees the stop, or
          * repository_job_stop sees the handle. That needs sequential consistency. */
         job->repository = opened;

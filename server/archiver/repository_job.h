@@ -46,6 +46,7 @@ struct repository_job {
     struct error last_error;
     uint64_t not_before_ms; /* for the next job */
     atomic_bool is_stopped;
+    atomic_bool is_local; /* backup/repository/local.h; false until the repository is open */
     /* Owned by the job while it runs. The loop may only cancel the repository. */
     struct repository *_Atomic repository; /* NULL: not open */
     struct error error;

@@ -157,16 +157,29 @@ static void region_judge(const struct health *h, struct health_recovery *r)
 
 /* ---- a restore ---- */
 
+/* The other members may mount that directory from it. */
+static const struct health_member *repository_holder(const struct health *h)
+{
+    for (const struct health_member *m = h->members; m < h->members + h->count; m++)
+        if (m->report && m->report->backup && m->report->backup->is_on_member_disk)
+            return m;
+    return nullptr;
+}
+
 /* Only a drill shows that the operator has the key, and measures the time. Without any record, the
  * verification's age is that of the timeline. */
 static void disks_judge(const struct check *c, struct health_recovery *r)
 {
     const struct health *h = c->health;
     const Holdfastpb__BackupStats *b = leader_backup(h);
+    const struct health_member *holder = repository_holder(h);
     if (b && b->restore_ms != 0)
         r->shown_ms = b->drill_age_ms;
     if (h->lacks_archive) {
         answer(r, HEALTH_FAILED, "no archive is configured");
+    } else if (holder) {
+        answer(r, HEALTH_FAILED, "the repository is on a disk of %s; move it to other storage",
+               holder->name);
     } else if (!b) {
         answer(r, HEALTH_UNKNOWN, "the state of the archive could not be read from a leader");
     } else if (b->failed_verification_age_ms != 0) {

@@ -144,6 +144,7 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     to->backup->failed_verification_age_ms = status.failed_verification_age_ms;
     to->backup->restore_ms = status.restore_ms;
     to->backup->drill_age_ms = status.drill_age_ms;
+    to->backup->is_on_member_disk = archives_are_local(archive);
     to->backup->error = (char *)(uintptr_t)status.last_error;
     to->backup->fence_error = (char *)(uintptr_t)status.fence_error;
     return true;

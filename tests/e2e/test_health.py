@@ -123,7 +123,7 @@ def test_a_standby_that_cannot_write_to_the_repository_is_not_ready(tmp_path):
             standby.flags.append("--standby-check-interval=1s")
             wait_replicating(group.start())
             shows(cluster.endpoints, ["doctor"], "warning +standbys .* cannot be promoted: it cannot write",
-                  "the region +no ", "a member +no ", "all disks +untested +up to")
+                  "the region +no ", "a member +no ", "all disks +no .*the repository is on a disk of n1")
             shows(standby.endpoint, ["standby", "status"], "cannot write to its repository .*/probe/")
             assert "\nholdfast_standby_ready 0" in fetch(standby.client_port, "/metrics")[2]
 

@@ -739,6 +739,14 @@ Test(health, losing_all_disks_needs_a_tested_backup)
     expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_FAILED, "has failed");
 }
 
+Test(health, a_repository_on_the_disk_of_any_member_is_lost_with_it)
+{
+    responses[0].backup.restore_ms = 7000;
+    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_OK, "restore");
+    responses[1].backup.is_on_member_disk = true;
+    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_FAILED, "is on a disk of n2");
+}
+
 Test(health, a_cluster_without_a_backup_fails_no_check)
 {
     for (size_t i = 0; i < MEMBERS; i++)
