@@ -17,7 +17,7 @@ const char *readiness_text(enum readiness_state state)
         [READINESS_DIVERGED] = BLOCKED "its data has diverged from the cluster's",
         [READINESS_AUTH] = BLOCKED "it refuses clients",
         [READINESS_GROUP] = BLOCKED "it lacks a majority of its group",
-        [READINESS_QUOTA] = UNWRITABLE "the data fills its --quota-backend-bytes",
+        [READINESS_QUOTA] = UNWRITABLE "the data fills a quota in its group",
         [READINESS_DISK] = UNWRITABLE "its disk is nearly full",
         [READINESS_READ_ONLY] = UNWRITABLE "the cluster has a READONLY alarm",
     };

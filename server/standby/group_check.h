@@ -2,7 +2,8 @@
  *
  * The standby polls the rest of its group. Each of them reports its position in a request of its
  * own, which proves that both directions work. The check passes once a majority, including this
- * standby, has applied what this one had when the check began.
+ * standby, has applied what this one had when the check began and has disk space, unless the data
+ * fills the quota of any of them.
  *
  * Owner:    the readiness check (embedded). Set `config`, and zero the rest.
  * Lifetime: it may be freed once is_sending is false.
@@ -19,6 +20,7 @@ struct group_check {
     const struct role_config *config;
     bool is_checking;
     struct error result;    /* of the last check; unset: it passed */
+    bool exceeds_quota;     /* that is why it failed */
     struct raft_pos wanted; /* what the others must have applied */
     uint64_t began_ms;
     uint64_t poll_ms; /* time of the next round */

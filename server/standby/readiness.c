@@ -4,6 +4,7 @@
 #include "base/number.h"
 #include "server/archiver/write_probe.h"
 #include "server/node/min_point.h"
+#include "server/node/replica/flush.h"
 #include "server/standby/internal.h"
 #include "state/members/epoch.h"
 
@@ -12,10 +13,40 @@ enum {
     RETRY_MS_MIN = 1000,
     RETRY_MS_MAX = 15000,
     /* The parts of a failover (docs/recovery.md). */
-    CONFIRM_MS = 5000, /* that the old members are down */
+    CONFIRM_MS = 1500, /* that no old member responds, once the heartbeat has stopped */
     FAILOVER_JOBS = 3, /* two scans of the archive, and the record */
     FAILOVER_ELECTION_TIMEOUTS = 4,
 };
+
+/* Another node's store, or the next flush, may differ by this much. */
+constexpr uint64_t QUOTA_MARGIN_PERCENT = 1;
+
+/* ---- what the new cluster would accept ---- */
+
+enum readiness_state readiness_capacity(const struct node *node)
+{
+    uint64_t quota_bytes = node_status(node).quota_bytes;
+    if (quota_bytes > 0 &&
+        node_used_bytes(node) >= quota_bytes - quota_bytes / 100 * QUOTA_MARGIN_PERCENT)
+        return READINESS_QUOTA;
+    return node_flush_disk_space(node) <= node_reserved_bytes(node) ? READINESS_DISK
+                                                                    : READINESS_READY;
+}
+
+/* A new cluster drops all of the old one's alarms except READONLY, but raises NOSPACE again if it
+ * finds a reason of its own. */
+static enum readiness_state writes_judge(const struct node *node, const char **ret_why)
+{
+    enum readiness_state state = readiness_capacity(node);
+    if (machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_READONLY))
+        state = READINESS_READ_ONLY;
+    *ret_why = state == READINESS_QUOTA  ? "its data fills its quota: raise --quota-backend-bytes"
+               : state == READINESS_DISK ? "its disk is nearly full: free up space"
+               : state == READINESS_READ_ONLY
+                   ? "the cluster is read-only after a migration: see `holdfastctl alarm list`"
+                   : "";
+    return state;
+}
 
 /* ---- in the job ---- */
 
@@ -185,14 +216,26 @@ static void check_begin(struct readiness *r, uint64_t now_ms)
     repository_job_begin(&r->job, check_run, on_job_done);
 }
 
+static void check_conclude(struct readiness *r)
+{
+    const char *why;
+    enum readiness_state state = writes_judge(r->standby->config->node, &why);
+    if (state != READINESS_READY)
+        check_end(r, state, why);
+    else if (r->group.exceeds_quota)
+        check_end(r, READINESS_QUOTA, r->group.result.message);
+    else
+        check_end(r, error_is_set(&r->group.result) ? READINESS_GROUP : READINESS_READY,
+                  r->group.result.message);
+}
+
 static void check_advance(struct readiness *r)
 {
     if (r->job.is_running) {
         if (repository_job_has_stalled(&r->job, REPOSITORY_JOB_STALL_MS))
             check_end(r, READINESS_UNREADABLE, "the repository does not respond");
     } else if (!r->group.is_checking) {
-        check_end(r, error_is_set(&r->group.result) ? READINESS_GROUP : READINESS_READY,
-                  r->group.result.message);
+        check_conclude(r);
     }
 }
 
@@ -235,7 +278,9 @@ static enum readiness_state state_find(const struct readiness *r, const char **r
     *ret_why = s->job.last_error.message;
     if (error_is_set(&s->job.last_error)) /* a promotion waits until it has read the archive */
         return READINESS_UNREADABLE;
-    *ret_why = "";
+    enum readiness_state writes = writes_judge(config->node, ret_why);
+    if (writes != READINESS_READY)
+        return writes;
     if (r->last.state == READINESS_UNCHECKED)
         return READINESS_UNCHECKED;
     if (refusal != ETCD_OK) { /* it could not authorise the operator */

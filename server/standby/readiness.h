@@ -3,8 +3,9 @@
  *
  * A check takes the promotion's steps in the repository with the promotion's code (succeed.c), up
  * to the write of the timeline record. In its place it writes the object of write_probe.h, which
- * exists only once. Meanwhile it checks the group (group_check.h). Whatever the standby knows
- * without asking, such as a failure to follow the archive, overrides a pass at once.
+ * exists only once. Meanwhile it checks the group (group_check.h). It passes only if the new
+ * cluster would then accept writes. Whatever the standby knows without asking, such as a failure to
+ * follow the archive or a full disk, overrides a pass at once.
  *
  * Owner:    the standby (embedded).
  * Lifetime: readiness_init; readiness_stop before the node closes; readiness_done once
@@ -68,6 +69,10 @@ void readiness_turn_end(struct readiness *r, uint64_t now_ms);
 void readiness_stop(struct readiness *r);
 bool readiness_is_idle(const struct readiness *r);
 void readiness_done(struct readiness *r);
+
+/* Returns READINESS_QUOTA or READINESS_DISK if the node lacks the space to accept writes as a
+ * member, and otherwise READINESS_READY. */
+enum readiness_state readiness_capacity(const struct node *node);
 
 /* Returns the current state. *ret_why is "" or the details, valid until the next turn. */
 enum readiness_state readiness_judge(const struct readiness *r, const char **ret_why);
