@@ -382,7 +382,7 @@ class Operator:
             if self.chance(0.6):
                 self.faults.repository_fault(old)
         flags = [flag for flag, probability in [
-            ("--force", 0.4), ("--without-archive", 0.25), ("--keep-revisions", 0.1),
+            ("--force", 0.4), ("--old-members-stopped", 0.8), ("--without-archive", 0.25), ("--keep-revisions", 0.1),
             (f"--instead-of={self.rng.choice(self.world.nodes).member}", 0.1)] if self.chance(probability)]
         if "--without-archive" in flags and self.chance(0.6):
             self.faults.repository_fault(site)

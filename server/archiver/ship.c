@@ -316,8 +316,10 @@ static bool is_due(struct archive *a, uint64_t now_ms)
     s->is_slot_only = !has_changes;
     uint64_t due_ms = s->waits_since_ms + (s->is_slot_only ? ARCHIVE_IDLE_MS : ARCHIVE_SEGMENT_MS);
     bool is_new_leader = s->shipped_term != s->term && s->appender.end.first_index != 0;
+    /* A switchover waits for its fence to reach the standby, and no writes follow that. */
+    bool is_fenced = node_succession(a->options.node)->fence.is_switchover;
     if (waiting.bytes >= ARCHIVE_SEGMENT_BYTES || now_ms >= due_ms ||
-        (has_changes && (a->drain.step == DRAIN_RUNNING || is_new_leader)))
+        (has_changes && (a->drain.step == DRAIN_RUNNING || is_new_leader || is_fenced)))
         return true;
     if (due_ms < a->wake_ms)
         a->wake_ms = due_ms;

@@ -109,8 +109,8 @@ static bool revision_raise(struct timeline_record *t, struct repository *r,
 static bool lease_find(struct successor *s, struct repository *r,
                        const struct timeline_record *current, struct error *error)
 {
-    struct heartbeat heartbeat;
-    if (!heartbeat_find(r, &current->id, &heartbeat, error))
+    struct heartbeat heartbeat = s->heartbeat;
+    if (heartbeat.number == 0 && !heartbeat_find(r, &current->id, &heartbeat, error))
         return false;
     if (heartbeat.number == 0)
         s->wait_ms = current->lease_ms;

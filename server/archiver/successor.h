@@ -5,6 +5,7 @@
 #ifndef SERVER_ARCHIVER_SUCCESSOR_H
 #define SERVER_ARCHIVER_SUCCESSOR_H
 
+#include "backup/format/heartbeat.h"
 #include "backup/format/timelines.h"
 #include "server/node/node.h"
 
@@ -13,6 +14,7 @@ struct successor {
     uint32_t known;                /* the highest timeline number that the writer has seen */
     uint32_t gives_up; /* the timeline that the operator has named to lift a fence; 0: none */
     uint32_t random;   /* for the name */
+    struct heartbeat heartbeat; /* of the current timeline, if the caller has it; number 0: no */
     uint64_t wait_ms;  /* result: for the lease of the superseded cluster to expire */
 };
 

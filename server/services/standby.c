@@ -28,6 +28,19 @@ static size_t recipients_format(const struct backup_keys *keys, struct recipient
     return count;
 }
 
+static Holdfastpb__Liveness liveness_encode(struct standby_liveness from)
+{
+    Holdfastpb__Liveness to = HOLDFASTPB__LIVENESS__INIT;
+    to.read_age_ms = from.read_age_ms;
+    to.alive_age_ms = from.alive_age_ms;
+    to.timeout_ms = from.timeout_ms;
+    to.is_silent = from.is_silent;
+    to.has_lease = from.has_lease;
+    to.is_fenced = from.is_fenced;
+    to.error = (char *)(uintptr_t)from.error;
+    return to;
+}
+
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request)
 {
     const Holdfastpb__StandbyRequest *r = (const Holdfastpb__StandbyRequest *)request;
@@ -41,6 +54,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
     response.n_backup_recipients = recipients_format(api->options.backup_keys, &recipients);
     response.backup_recipients = recipients.items;
     Holdfastpb__Readiness readiness;
+    Holdfastpb__Liveness liveness;
     if (api->options.standby) {
         const struct raft_pos fence = { .term = r->fence_term, .index = r->fence_index };
         if (r->promotes)
@@ -48,12 +62,18 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
                             &(struct standby_promotion){ .fence = fence,
                                                          .keeps_revisions = r->keeps_revisions,
                                                          .without_archive = r->without_archive,
+                                                         .requires_silence = r->requires_silence,
+                                                         .requires_lease = r->requires_lease,
                                                          .instead_of = r->instead_of,
                                                          .caller = caller_identity(call) });
         if (r->renews)
             standby_renew(api->options.standby);
         if (r->is_dry_run)
             standby_check_promotion(api->options.standby, r->instead_of);
+        if (r->observes) {
+            liveness = liveness_encode(standby_observe(api->options.standby));
+            response.liveness = &liveness;
+        }
         struct standby_status status = standby_status(api->options.standby);
         response.is_standby = true;
         response.is_promoted = status.is_promoted;

@@ -10,6 +10,7 @@
 #include "server/archiver/order.h"
 #include "server/archiver/successor.h"
 #include "server/standby/archive_cursor.h"
+#include "server/standby/liveness.h"
 #include "server/standby/log_receiver.h"
 #include "server/standby/promotion.h"
 #include "server/standby/readiness.h"
@@ -45,6 +46,9 @@ struct pending_promotion {
     struct node_caller caller;   /* its name is in caller_name */
     uint8_t caller_name[ENTRY_USER_BYTES_MAX];
     char instead_of[TIMELINE_WRITER_BYTES];
+    bool requires_silence; /* like the next, as in struct standby_promotion */
+    bool requires_lease;
+    bool has_reread;       /* the archive, after its record was stored */
     uint64_t lease_end_ms; /* of the old cluster, once the record is stored */
     struct error refusal;  /* why the last one was abandoned */
 };
@@ -84,6 +88,7 @@ struct standby {
     struct log_receiver log_receiver;
     struct probe probe;
     struct silence silence;
+    struct liveness liveness;
     struct repository_job job;
     uint64_t opened_ms;
     uint64_t at_end_ms;       /* when the archive was last read to its end; 0: not yet */
@@ -145,6 +150,9 @@ bool standby_error_is_about_keys(const char *why);
 /* Abandons the promotion, and tells the operator why. */
 void standby_refuse(struct standby *s, const char *why);
 
+/* Whether the promotion has listed the archive often enough to know its end. */
+bool standby_has_scanned(const struct standby *s);
+
 /* Whether a promotion may send a timeline record now. */
 bool standby_may_send(const struct standby *s, uint64_t now_ms);
 
@@ -169,6 +177,10 @@ enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
 /* Returns false, and says why, if the promotion in `view` must not supersede this timeline. */
 bool succeed_check(const struct promotion_view *view, const struct timeline_record *current,
                    struct error *why) MUST_USE;
+
+/* Whether the cluster that writes this timeline is fenced, and needs the next record to lift that.
+ */
+bool succeed_is_fenced(const struct promotion_view *view, const struct timeline_record *current);
 
 /* These start the jobs that make the record, and send it. If it becomes current, next_role gets its
  * first term. */

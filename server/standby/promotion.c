@@ -6,8 +6,9 @@
  * the backup repository. standby.c drives steps 2 to 4, and this file has the group's requests and
  * checks. (Making a learner a voter is unrelated: see server/cluster/promote.c.)
  *
- *   1. For a failover, holdfastctl checks that the old cluster is down (tools/ctl/cluster/
- *      promote.c); writes that neither the standby nor the archive has are lost. For a switchover,
+ *   1. For a failover, holdfastctl looks for signs of life (liveness.h), and unless the old cluster
+ *      has a fence or a lease, the operator confirms that it serves no clients (tools/ctl/cluster/
+ *      promote.c). Writes that neither the standby nor the archive has are lost. For a switchover,
  *      which loses none, it stops the old cluster's writes with a fence, and waits until the
  *      standby has that entry (switch.c). Its request then reaches standby_promote.
  *   2. The standby applies the rest of the archive (read.c), and uploads any entries that it has

@@ -18,6 +18,7 @@
 enum {
     RESCAN_POLLS = 25, /* empty polls before the timelines and the log are listed again */
     FENCED_POLLS = 3,  /* the same while fenced, when a promotion is imminent */
+    URGENT_POLLS = 2,  /* the most that a promotion needs */
     RESCAN_MS = 10000, /* the longest interval, since a promotion may happen at any time */
     STREAMING_RESCAN_MS = 90000, /* while streaming; only the records are read every RESCAN_MS */
     TRAILING_MS = 10000,         /* how far the archive may normally lag a member */
@@ -283,8 +284,11 @@ static void on_end(struct standby *s, uint64_t now_ms)
     uint32_t polls = standby_is_fenced(s) ? FENCED_POLLS : RESCAN_POLLS;
     s->empty_polls++;
     s->promotion_empty_polls++;
-    s->needs_rescan = standby_is_promoting(s) || s->empty_polls % polls == 0;
-    s->job.not_before_ms = now_ms + ROLE_POLL_MS;
+    /* A promotion takes its next step at once, and polls as usual only if it has to wait. */
+    bool is_urgent = standby_is_promoting(s) && s->empty_polls <= URGENT_POLLS;
+    s->needs_rescan = is_urgent ? !standby_has_scanned(s)
+                                : standby_is_promoting(s) || s->empty_polls % polls == 0;
+    s->job.not_before_ms = now_ms + (is_urgent ? 0 : ROLE_POLL_MS);
     if (is_complete)
         s->at_end_ms = now_ms;
     read_error_clear(s);
@@ -364,6 +368,9 @@ static void segment_done(struct repository_job *job, bool ok)
         s->responded_ms = now_ms;
     if (has_progressed(s))
         s->progress_ms = now_ms;
+    if (s->cursor_err == ARCHIVE_CURSOR_FAILED ||
+        (s->cursor_err == ARCHIVE_CURSOR_OK && s->err == FETCH_FAILED))
+        silence_on_failure(&s->silence, now_ms);
     silence_read_done(&s->silence, job->began_ms, now_ms);
     if (s->needs_rescan && s->cursor_err != ARCHIVE_CURSOR_FAILED && match_commit(s)) {
         pending_segment_drop(&s->pending_segment); /* the next read starts after the match */
@@ -385,7 +392,7 @@ static void segment_done(struct repository_job *job, bool ok)
         s->cursor.end = s->pending_segment.segment; /* until a later one is found */
         s->cursor.file = archive_cursor_next(&s->cursor, s->cursor.end.last.index);
         s->empty_polls = 0;
-        silence_on_write(&s->silence, now_ms);
+        silence_on_segment(&s->silence, s->at_end_ms, now_ms);
         read_error_clear(s);
     }
 }

@@ -112,13 +112,20 @@ static bool awaits_probe(const struct standby *s)
     return is_revocable(s) && s->promotion.caller.is_client && !probe_is_done(&s->probe);
 }
 
-/* Requires two empty polls, because only the poll after the first one rescans the archive. They
- * need not be consecutive, since the old cluster may still be writing continuously. */
+/* Requires two empty polls, because only the poll after the first one is sure to rescan the
+ * archive. They need not be consecutive, since the old cluster may still be writing continuously.
+ * After a switchover's fence, the archive has no further writes, and one poll shows what to
+ * backfill. */
+bool standby_has_scanned(const struct standby *s)
+{
+    return s->promotion_empty_polls > (standby_has_fence(s, s->promotion.fence) ? 0 : 1);
+}
+
 static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
     return standby_is_promoting(s) && !awaits_renewal(s, now_ms) && !standby_awaits_fence(s) &&
            !awaits_probe(s) &&
-           ((s->promotion_empty_polls > 1 && s->empty_polls > 0) ||
+           ((standby_has_scanned(s) && s->empty_polls > 0) ||
             (error_is_set(&s->job.last_error) &&
              now_ms - s->progress_ms >= s->promotion.archive_timeout_ms));
 }
@@ -267,7 +274,7 @@ static void follow_step(struct standby *s, uint64_t now_ms)
     if (is_revocable(s) && node_auth_refusal(s->config->node) == ETCD_E_AUTH_UNKNOWN &&
         !promotion_is_authorised(s))
         return; /* the end of the archive may never come, but members can be followed again */
-    if (rejoin_turn(s, now_ms))
+    if (rejoin_turn(s, now_ms) || liveness_turn(s, now_ms))
         return;
     /* A member that waits for this node must not wait for the next scan of the archive. */
     if ((late_join_find(s) == 0 && standby_read_idle_turn(s, now_ms)) ||
@@ -305,6 +312,7 @@ static void stall_turn(struct standby *s, uint64_t now_ms)
         repository_job_defer(&s->job, 0, "the repository does not respond"))
         LOG_WARNF("cannot follow the archive", log_text("why", s->job.last_error.message));
     s->stalled_ms = s->job.began_ms;
+    silence_on_failure(&s->silence, now_ms);
     if (s->state != STANDBY_FOLLOWING || s->log_receiver.hash_differs ||
         role_change_is_pending(&s->change, now_ms))
         return;
@@ -313,6 +321,29 @@ static void stall_turn(struct standby *s, uint64_t now_ms)
     if (promotion_is_due(s, now_ms) && archive_has_timed_out(s, now_ms) &&
         node_follow_is_applied(s->config->node))
         role_advance(s, now_ms);
+}
+
+/* A standby that is close to the promotion point gets the rest from the new leader, so it waits for
+ * neither the archive nor a read of it. Returns whether it is changing its role. */
+static bool peer_join_turn(struct standby *s, uint64_t now_ms)
+{
+    struct node *node = s->config->node;
+    struct promotion_point own;
+    if (s->state != STANDBY_FOLLOWING || s->log_receiver.hash_differs || s->late_join.is_running ||
+        s->doubt.is_saving || s->doubt.sent.number != 0 ||
+        role_change_is_pending(&s->change, now_ms) || !node_follow_is_applied(node) ||
+        (!s->job.is_running && s->pending_segment.block))
+        return false;
+    peer_promotion_adopt(s);
+    point_hash_keep(s);
+    if (s->promotion.state != PROMOTION_BY_PEER || now_ms < s->promotion.lease_end_ms ||
+        node_machine_state(node)->applied.index != node_status(node).last_index)
+        return false;
+    promotion_point_make(node, &own);
+    if (promotion_compare(&s->next_role.promotion.point, &own, s->promotion.hash_at_point))
+        return false;
+    initial_member_role_begin(s);
+    return s->change.is_running;
 }
 
 /* The machine of a removed member may have lost the record of that, or never have learned of it.
@@ -340,6 +371,8 @@ void standby_turn_end(struct standby *s, uint64_t now_ms)
     probe_turn_end(&s->probe);
     log_receiver_turn_end(&s->log_receiver, standby_may_follow_members(s), standby_is_fenced(s));
     readiness_turn_end(&s->readiness, now_ms);
+    if (peer_join_turn(s, now_ms))
+        return;
     if (s->job.is_running)
         stall_turn(s, now_ms);
     if (is_busy(s))
@@ -440,8 +473,10 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     if (!standby_is_promoting(s)) {
         s->empty_polls = s->promotion_empty_polls = 0; /* confirm the end of the archive again */
         s->backfill_ms = 0;
-        s->cannot_record = false;
+        s->cannot_record = s->promotion.has_reread = false;
         s->needs_rescan = true;
+        if (!error_is_set(&s->job.last_error))
+            s->job.not_before_ms = 0;
         s->promotion.applied_index = node_machine_state(s->config->node)->applied.index;
     }
     s->promotion.state = PROMOTION_REQUESTED;
@@ -451,6 +486,9 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     error_clear(&s->promotion.refusal);
     snprintf(s->promotion.instead_of, sizeof s->promotion.instead_of, "%s", request->instead_of);
     s->promotion.archive_timeout_ms = request->without_archive ? 0 : UINT64_MAX;
+    s->promotion.requires_silence = request->requires_silence;
+    s->promotion.requires_lease = request->requires_lease;
+    s->liveness.until_ms = 0;
     s->next_role.kind = EVENT_PROMOTED;
     s->next_role.promotion.bumps = !request->keeps_revisions;
     /* Only an operator who accepts data loss waives the fence of a pending switchover. */

@@ -49,12 +49,30 @@ void standby_check_promotion(struct standby *s, const char *instead_of);
  */
 bool standby_has_fence(const struct standby *s, struct raft_pos fence);
 
+/* What the repository shows about the primary. The fields are those of the message Liveness. */
+struct standby_liveness {
+    uint64_t read_age_ms;
+    uint64_t alive_age_ms;
+    uint32_t timeout_ms;
+    bool is_silent;
+    bool has_lease;
+    bool is_fenced;
+    const char *error; /* valid until the next turn */
+};
+
+/* Returns what is known, and keeps that up to date for the next few seconds (liveness.h). */
+struct standby_liveness standby_observe(struct standby *s);
+
 struct standby_promotion {
     struct raft_pos fence; /* of a switchover, which the standby must reach; zero: none */
     /* If false, the revision jumps by 10^9, because clients may have seen lost revisions. */
     bool keeps_revisions;
     /* Do not wait for an archive that fails or hangs; entries that only it has are lost. */
     bool without_archive;
+    /* Unless the old cluster is fenced, it must have stayed silent since standby_observe found it
+     * so, and it must have a lease. */
+    bool requires_silence;
+    bool requires_lease;
     const char *instead_of; /* a standby that was promoted earlier but never came up; "": none */
     /* Authorised again once the rest of the archive is applied. The name is copied. */
     struct node_caller caller;

@@ -12,6 +12,9 @@
 #include "server/standby/internal.h"
 #include "state/members/epoch.h"
 
+/* A cluster archives a segment about this often. */
+constexpr uint64_t READ_AGE_MS_MAX = 1000;
+
 void succeed_view_update(struct standby *s, const char *instead_of)
 {
     const struct node *node = s->config->node;
@@ -27,7 +30,12 @@ void succeed_view_update(struct standby *s, const char *instead_of)
                                        .requested_index = s->promotion.applied_index,
                                        .fence_index = fence_index,
                                        .without_archive = s->promotion.archive_timeout_ms == 0,
-                                       .sent = s->doubt.sent };
+                                       .sent = s->doubt.sent,
+                                       .requires_silence = s->promotion.requires_silence,
+                                       .requires_lease = s->promotion.requires_lease,
+                                       .silent = s->liveness.silent };
+    if (node_succession(node)->fence.successor == 0)
+        s->view.stopped_index = raised_index;
     snprintf(s->view.instead_of, sizeof s->view.instead_of, "%s", instead_of);
 }
 
@@ -109,6 +117,26 @@ bool succeed_check(const struct promotion_view *v, const struct timeline_record 
                      summary.text);
 }
 
+bool succeed_is_fenced(const struct promotion_view *v, const struct timeline_record *current)
+{
+    return current->epoch == v->epoch && current->applied_index < v->stopped_index;
+}
+
+/* The operator may have taken any time to confirm, and the archive any time to be read. */
+static bool conditions_check(const struct promotion_view *v, const struct timeline_record *current,
+                             uint64_t heartbeat, uint64_t lease_ms, struct error *why)
+{
+    if (is_own(v, current) || succeed_is_fenced(v, current))
+        return true;
+    if (v->requires_silence &&
+        (v->silent.record != current->number || v->silent.heartbeat != heartbeat))
+        return error_set(why, "the old cluster has written to the repository again, so it is "
+                              "alive: use `standby switch`, or stop it first");
+    return !v->requires_lease || lease_ms > 0 ||
+           error_set(why, "the old cluster has neither a fence nor a lease any more: run the "
+                          "command again");
+}
+
 bool succeed_head_read(const struct succeed_context *c, struct timeline_head *ret_head)
 {
     if (!timelines_head(c->job->repository, c->cluster_id, ret_head, &c->job->error) ||
@@ -157,14 +185,6 @@ static bool head_read(struct standby *s, struct timeline_head *ret_head)
     return true;
 }
 
-static bool repository_check(struct standby *s, const struct timeline_record *current,
-                             struct error *unfit)
-{
-    const struct succeed_context c = context_of(s);
-    struct heartbeat heartbeat;
-    return succeed_repository_check(&c, current, &heartbeat, unfit);
-}
-
 /* ---- the record ---- */
 
 /* An earlier attempt whose response was lost counts only if no entry has been applied since. */
@@ -190,7 +210,9 @@ static uint64_t epoch_choose(const struct standby *s, const struct timeline_head
 static bool make_run(struct repository_job *job)
 {
     struct standby *s = job->options.owner;
+    const struct succeed_context c = context_of(s);
     struct timeline_head head;
+    struct heartbeat heartbeat;
     if (!head_read(s, &head))
         return false;
     s->is_recorded = is_stored(s, &head.current);
@@ -200,12 +222,19 @@ static bool make_run(struct repository_job *job)
     }
     if (!succeed_check(&s->view, &head.current, &s->verdict))
         return true;
-    if (!repository_check(s, &head.current, &s->verdict))
+    if (!succeed_repository_check(&c, &head.current, &heartbeat, &s->verdict))
         return false;
     if (error_is_set(&s->verdict)) /* after a failure, the promotion may do without a record */
         return !s->view.without_archive || error_set(&job->error, "%s", s->verdict.message);
     s->successor.record.epoch = epoch_choose(s, &head);
-    return successor_complete(&s->successor, job->repository, &head, &job->error);
+    if (s->view.fence_index != 0) /* a fenced cluster begins no lease */
+        s->successor.heartbeat = heartbeat;
+    if (!successor_complete(&s->successor, job->repository, &head, &job->error))
+        return false;
+    IGNORE(!conditions_check(&s->view, &head.current, heartbeat.number, s->successor.wait_ms,
+                             &s->verdict),
+           "the verdict is the result");
+    return true;
 }
 
 static bool send_run(struct repository_job *job)
@@ -260,12 +289,26 @@ static void make_done(struct repository_job *job, bool ok)
         doubt_send_prepare(s, &s->successor.record);
 }
 
+/* A cluster that is still running archives until it sees the record. If storing that was slow, the
+ * standby reads the archive once more, and stores another record if the log has grown. */
+static bool reread_begin(struct standby *s)
+{
+    if (s->promotion.has_reread || s->view.fence_index != 0 ||
+        io_now_ms(s->config->io) <= s->responded_ms + READ_AGE_MS_MAX)
+        return false;
+    s->promotion.has_reread = s->needs_rescan = true;
+    s->empty_polls = 0;
+    return true;
+}
+
 /* If another writer took the number, the next attempt judges that record. */
 static void send_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
     if (!s->doubt.was_sent)
         doubt_send_cancel(s);
+    if (ok && s->is_recorded && reread_begin(s))
+        return;
     IGNORE(outcome_handle(s, ok), "the next turn makes another record");
 }
 

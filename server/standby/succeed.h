@@ -10,6 +10,7 @@
 #include "backup/format/timelines.h"
 #include "server/archiver/repository_job.h"
 #include "server/standby/archive_cursor.h"
+#include "server/standby/liveness.h"
 #include "state/lifecycle/record.h"
 
 /* What a job needs in order to judge the current timeline on behalf of a promotion. */
@@ -22,6 +23,10 @@ struct promotion_view {
     char instead_of[TIMELINE_WRITER_BYTES];
     bool without_archive;
     struct sent_record sent;
+    bool requires_silence; /* like the next, as in struct standby_promotion */
+    bool requires_lease;
+    struct liveness_mark silent;
+    uint64_t stopped_index; /* of an applied fence that no other cluster has caused; 0: none */
 };
 
 struct succeed_context {

@@ -246,7 +246,7 @@ def test_the_results_of_a_switchover_and_a_promotion(repository):
             second.start().wait_ready()
             wait_until(lambda: has_value(second, "key", "newer"), "the write was not replicated")
             first.kill()
-            promoted = report(f"--endpoints={second.endpoint}", "standby", "promote")
+            promoted = report(f"--endpoints={second.endpoint}", "standby", "promote", "--force")
             assert (promoted["revision"], promoted["start_revision"]) == (3, 3 + BUMP)
             assert not promoted["is_old_cluster_stopped"], "nothing has confirmed it"
         finally:

@@ -441,7 +441,7 @@ def test_a_promotion_keeps_the_fence_of_a_cutover(repository):
         wait_archived(source)
         [standby] = group.start().nodes
         source.nodes[0].kill()
-        holdfastctl(standby.endpoint, "standby", "promote")
+        holdfastctl(standby.endpoint, "standby", "promote", "--force")
         assert b"this cluster is read-only" in etcdctl(standby.endpoint, "put", "key", "value", check=False).stderr
 
 

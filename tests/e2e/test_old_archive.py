@@ -161,7 +161,7 @@ def test_new_standby_and_failover(day):
         catch_up(day.standby)
     assert len(day.bucket.requests) <= REQUESTS_MAX
     with measured(day, "failover", ROLE_CHANGE_REQUESTS_MAX):
-        holdfastctl(day.standby.endpoint, "standby", "promote")
+        holdfastctl(day.standby.endpoint, "standby", "promote", "--force")
         wait_serving(day.standby)
 
 

@@ -184,7 +184,7 @@ def test_copies_that_are_demoted_one_by_one_save_their_writes(root, outages):
             put_many(cluster.start(), "copy", 3)
             for node in cluster.nodes:
                 node.kill()
-        holdfastctl(group.start().endpoints, "standby", "promote")
+        holdfastctl(group.start().endpoints, "standby", "promote", "--force")
         for node in cluster.nodes:
             node.flags += ["--standby-of", url]
         cluster.nodes[0].start().wait_for(DIVERGED)

@@ -30,5 +30,5 @@ def test_a_promoted_standby_has_closed_its_sockets(monkeypatch):
             standby.wait_for("this standby has passed the promotion check")
             before = sockets_of(standby)
             primary.nodes[0].kill()
-            holdfastctl(standby.endpoint, "standby", "promote")
+            holdfastctl(standby.endpoint, "standby", "promote", "--force")
             assert not before & sockets_of(standby)

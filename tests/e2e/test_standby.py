@@ -41,13 +41,13 @@ def test_a_standby_is_promoted(archived, standby):
     refused = holdfastctl(standby.endpoint, "put", "key001", "mine", check=False)
     assert b"this is a standby" in refused.stderr
     refused = holdfastctl(standby.endpoint, "standby", "promote", check=False)
-    assert b"would cause split brain" in refused.stderr
+    assert b"the old cluster still responds" in refused.stderr
 
     keys = holdfastctl(archived.endpoints, "get", "", "--from-key").stdout
     revision = revision_of(archived.endpoints)
     for node in archived.nodes:
         node.kill()
-    holdfastctl(standby.endpoint, "standby", "promote")
+    holdfastctl(standby.endpoint, "standby", "promote", "--force")
     standby.wait_for("this member is now the only member")
     wait_until(lambda: holdfastctl(standby.endpoint, "put", "key001", "here", check=False)
                .returncode == 0, "the new cluster does not accept writes")
@@ -87,7 +87,7 @@ def test_a_group_of_three_standbys_is_promoted(archived, standbys):
     late.kill()
     for node in archived.nodes:
         node.kill()
-    holdfastctl(first.endpoint, "standby", "promote")
+    holdfastctl(first.endpoint, "standby", "promote", "--force")
     wait_until(lambda: accepts_writes(second.endpoint), "the new cluster does not accept writes")
     assert has_value(first, "key019", "text 19")
     late.start().wait_ready()
@@ -105,7 +105,7 @@ def test_a_group_of_three_standbys_is_promoted(archived, standbys):
 
 def promote(*nodes):
     """Promotes all nodes concurrently, and returns each command's output."""
-    commands = [subprocess.Popen([HOLDFASTCTL, "--endpoints", node.endpoint, "standby", "promote"],
+    commands = [subprocess.Popen([HOLDFASTCTL, "--endpoints", node.endpoint, "standby", "promote", "--force"],
                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT) for node in nodes]
     return [command.communicate()[0].decode() for command in commands]
 
@@ -250,7 +250,7 @@ def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository
         node.kill()
     layout.new_segment(layout.timeline_of(layout.segments(repository)[-1]), 10**6).touch()
     first = standbys.nodes[0]
-    holdfastctl(first.endpoint, "standby", "promote", "--without-archive")
+    holdfastctl(first.endpoint, "standby", "promote", "--old-members-stopped", "--without-archive")
     wait_until(lambda: accepts_writes(first.endpoint), "the new cluster does not accept writes")
 
 
@@ -271,6 +271,7 @@ def test_a_standby_that_is_ahead_of_its_group_still_joins(archived, standbys, re
     for node in standbys.nodes:
         node.start()
     command = subprocess.Popen([HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "promote",
+                                "--old-members-stopped",
                                 "--without-archive"])
     ahead.wait_for("joining the cluster that another promoted standby")
     ahead.signal(signal.SIGSTOP)
@@ -288,7 +289,7 @@ def test_the_promoted_standby_is_lost_right_after_its_promotion(archived, standb
         wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
     for node in [*archived.nodes, second, third]:
         node.kill()
-    command = subprocess.Popen([HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "promote"])
+    command = subprocess.Popen([HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "promote", "--force"])
     first.wait_for("restarting to form a cluster")
     wait_until(lambda: b"is waiting for a majority of its group" in holdfastctl(
         f"unix://{first.member_dir}/control.sock", "standby", "status", check=False).stdout,
@@ -298,7 +299,7 @@ def test_the_promoted_standby_is_lost_right_after_its_promotion(archived, standb
     second.start().wait_ready()
     third.start().wait_ready()
     assert "--instead-of=n1" in promote(second)[0]
-    holdfastctl(second.endpoint, "standby", "promote", "--instead-of=n1")
+    holdfastctl(second.endpoint, "standby", "promote", "--force", "--instead-of=n1")
     holdfastctl(second.endpoint, "put", "key001", "here")
     first.start()
     wait_until(lambda: accepts_writes(first.endpoint), "the standby did not join")
@@ -333,11 +334,11 @@ def test_a_promotion_without_the_archive_yields_to_a_rival(archived, standby, ot
     root = pathlib.Path(repository[7:])
     away = root.rename(root.with_name("away"))
     standby.start()
-    holdfastctl(standby.endpoint, "standby", "promote", "--without-archive")
+    holdfastctl(standby.endpoint, "standby", "promote", "--old-members-stopped", "--without-archive")
     holdfastctl(standby.endpoint, "put", "key001", "unheard")
     standby.stop()
     away.rename(root)
-    holdfastctl(other.endpoint, "standby", "promote")
+    holdfastctl(other.endpoint, "standby", "promote", "--force")
     holdfastctl(other.endpoint, "put", "key002", "new")
     follows = standby.flags[:2]
     standby.flags = standby.flags[2:]
@@ -360,7 +361,7 @@ def test_a_restart_cancels_a_pending_promotion(archived, standby, repository):
         node.kill()
     root = pathlib.Path(repository[7:])
     away = root.rename(root.with_name("away"))
-    command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"]
+    command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote", "--force"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         while b"Applying the rest" not in process.stdout.readline():
             assert process.poll() is None
@@ -387,7 +388,7 @@ def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_p
     wait_archived(archived)
     for node in archived.nodes:
         node.kill()
-    command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"]
+    command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote", "--force"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         while "Applying the rest" not in process.stdout.readline():
             assert process.poll() is None
@@ -409,7 +410,7 @@ def test_only_one_of_two_promotions_without_the_archive_survives(archived, stand
     away = root.rename(root.with_name("away"))
     for node in both:
         node.start()
-        holdfastctl(node.endpoint, "standby", "promote", "--without-archive")
+        holdfastctl(node.endpoint, "standby", "promote", "--old-members-stopped", "--without-archive")
         holdfastctl(node.endpoint, "put", "key001", node.name)
     away.rename(root)
 
@@ -428,7 +429,7 @@ def test_failover_and_failback(archived, standby, repository):
     wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
-    holdfastctl(standby.endpoint, "standby", "promote")
+    holdfastctl(standby.endpoint, "standby", "promote", "--force")
     wait_until(lambda: accepts_writes(standby.endpoint), "the new cluster does not accept writes")
 
     for node in archived.nodes:
@@ -467,7 +468,7 @@ def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(arch
     wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
-    holdfastctl(standby.endpoint, "standby", "promote")
+    holdfastctl(standby.endpoint, "standby", "promote", "--force")
     standby.wait_for("base backup complete")
     assert " put " in ctl("history", "key019", "--repository", repository)
     assert "may have acknowledged more writes" in ctl("standby", "lost", "--repository", repository, check=False)
@@ -509,7 +510,7 @@ def test_a_restart_before_the_first_base_backup(archived, standby, repository):
     wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
-    command = subprocess.Popen([HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"])
+    command = subprocess.Popen([HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote", "--force"])
     standby.wait_for("restarting to form a cluster")
     root = pathlib.Path(repository[7:])
     away = root.rename(root.with_name("away"))

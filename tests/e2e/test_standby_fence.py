@@ -101,7 +101,7 @@ def test_lost_users_and_leases_are_reported(archived, standby, repository):
     late = {path: path.read_bytes() for path in set(layout.segments(root)) - before}
     for path in late:
         path.unlink()
-    holdfastctl(standby.start().wait_ready().endpoint, "standby", "promote")
+    holdfastctl(standby.start().wait_ready().endpoint, "standby", "promote", "--force")
     standby.wait_for("base backup complete")
     for path, content in late.items():
         path.write_bytes(content)

@@ -116,7 +116,7 @@ def test_a_later_epoch_is_detected_before_its_fork_point(site, successor, tmp_pa
     site.put("hidden")
     successor.start().wait_ready()
     member.kill()
-    control(successor, "standby", "promote")
+    control(successor, "standby", "promote", "--force")
     wait_until(lambda: timelines(site) - {first}, "no new timeline")
     second = (timelines(site) - {first}).pop()
     show_without_base(site, second, shown)
@@ -221,7 +221,7 @@ def test_a_running_standby_follows_into_a_later_epoch(site, successor, event):
         restore(site, first)
     else:
         member.kill()
-        control(successor, "standby", "promote")
+        control(successor, "standby", "promote", "--force")
         member = successor
     for i in range(10):
         control(member, "put", "key", f"value {i}")
@@ -252,7 +252,7 @@ def test_a_base_backup_does_not_replace_a_longer_log(site):
     standby.start()
     wait_until(lambda: "is missing the log" in status(standby), "the standby found another source for the log")
     assert "creating a new copy" not in standby.log
-    control(standby, "standby", "promote", "--without-archive")
+    control(standby, "standby", "promote", "--old-members-stopped", "--without-archive")
     wait_until(lambda: b"kept" in control(standby, "get", "key", check=False).stdout, "the standby lost its log")
 
 
@@ -261,7 +261,7 @@ def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, succ
     standby = follow(site, member, successor)
     successor.start().wait_ready()
     member.kill()
-    control(successor, "standby", "promote")
+    control(successor, "standby", "promote", "--force")
     control(successor, "role", "add", "undone")
     control(successor, "put", "key", "undone")
     wait_until(lambda: site.read() == "undone", "the promotion was not followed")
@@ -283,7 +283,7 @@ def test_a_standby_flushes_when_it_enters_an_epoch(site, successor):
     successor.start().wait_ready()
     flushes = metric(standby, "holdfast_flushes_total")
     member.kill()
-    control(successor, "standby", "promote", "--keep-revisions")
+    control(successor, "standby", "promote", "--force", "--keep-revisions")
     control(successor, "put", "key", "promoted")
     wait_until(lambda: site.read() == "promoted", "the promotion was not followed")
     wait_until(lambda: metric(standby, "holdfast_flushes_total") > flushes, "the standby did not flush")

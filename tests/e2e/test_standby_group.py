@@ -42,7 +42,7 @@ def test_frozen_standbys_do_not_outvote_the_promoted_one(source, repository, tmp
         put(source, "new")
         wait_until(lambda: has_value(first, "key", "new"), "the write was not replicated")
         source.nodes[0].kill()
-        holdfastctl(first.endpoint, "standby", "promote")
+        holdfastctl(first.endpoint, "standby", "promote", "--force")
         for node in group.nodes:
             wait_until(lambda n=node: has_value(n, "key", "new"), "the new cluster lacks the last write")
 
@@ -75,7 +75,8 @@ def test_a_standby_of_another_epoch_sets_its_data_aside(source, repository, tmp_
             member.kill()
         else:
             absent.start().wait_ready()  # a switchover needs a majority on the current timeline
-        holdfastctl(first.endpoint, "standby", command, *["--from", source.endpoints] * (command == "switch"))
+        flags = ["--from", source.endpoints] if command == "switch" else ["--force"]
+        holdfastctl(first.endpoint, "standby", command, *flags)
         sibling.wait_for("log has diverged from the promoted standby")
         for node in first, sibling:
             wait_until(lambda n=node: has_value(n, "key", "current"), "the histories are mixed")
@@ -95,7 +96,7 @@ def test_a_late_standby_does_not_join_with_a_sibling_promotion(source, repositor
         def promote(value, times):
             for node in early:
                 node.start().wait_ready()
-            holdfastctl(early[0].endpoint, "standby", "promote")
+            holdfastctl(early[0].endpoint, "standby", "promote", "--force")
             for _ in range(times):
                 holdfastctl(early[0].endpoint, "put", "key", value)
             wait_until(lambda: timelines(repository) - {origin}, "no base backup")
@@ -136,7 +137,7 @@ def test_only_a_running_member_confirms_a_vacant_slot(source, repository):
         late.kill()
         source.nodes[0].kill()
         before = timelines(repository)
-        holdfastctl(first.endpoint, "standby", "promote")
+        holdfastctl(first.endpoint, "standby", "promote", "--force")
         holdfastctl(first.endpoint, "put", "key", "new")
         wait_until(lambda: timelines(repository) - before, "no base backup")
         witness = standbys_of(repository, repository)

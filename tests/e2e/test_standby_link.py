@@ -24,7 +24,7 @@ def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_p
             wait_value(group, "from another")
             for node in archived.nodes:
                 node.kill()
-        holdfastctl(group.nodes[0].endpoint, "standby", "promote")
+        holdfastctl(group.nodes[0].endpoint, "standby", "promote", "--force")
         wait_until(lambda: accepts_writes(group.endpoints), "the promoted standbys do not accept writes")
         wait_value(group, "from another")
         assert "version 2" in ctl("history", "key", "--repository", repository, "--timeline", "1")

@@ -41,7 +41,7 @@ def flush(node, directory):
 def promote(cluster, repository, name="standby"):
     node = standby_of(cluster, repository, name)
     try:
-        control(node.start().wait_ready(), "standby", "promote")
+        control(node.start().wait_ready(), "standby", "promote", "--force")
         node.wait_for("base backup complete")
     finally:
         node.kill()
@@ -199,7 +199,8 @@ def test_earlier_failovers_and_a_cluster_without_a_timeline_are_covered(reposito
             wait_until(lambda: has_value(loser, "kept001", "text 1"), "the write was not replicated")
             loser.kill()
             loser.flags = [flag + "/unreachable" if flag == repository else flag for flag in loser.flags]
-            control(loser.start().wait_for("no leader is reachable"), "standby", "promote", "--without-archive")
+            control(loser.start().wait_for("no leader is reachable"), "standby", "promote",
+                    "--old-members-stopped", "--without-archive")
             fill(loser, "loser", 2)
             loser.kill()
 

@@ -4,14 +4,17 @@ import concurrent.futures
 import contextlib
 import os
 import json
+import pty
 import shutil
+import subprocess
 
 import grpc
 import pytest
 
 from harness import layout
 from harness.backup import BUMP, wait_archived
-from harness.cluster import WAIT_S, Cluster, holdfastctl, revision_of, wait_until
+from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, holdfastctl, revision_of, wait_until
+from harness.faults import small_disk
 from harness.metrics import metric
 from harness.standby import accepts_writes, gate, has_value, standby_of, standbys_of, state
 
@@ -40,11 +43,58 @@ def test_a_switch_needs_a_majority_of_the_group(archived, repository):
         assert accepts_writes(first.endpoint)
 
 
+@pytest.mark.parametrize(("position", "text"), [(0, "its data fills its quota"), (2, "fills the quota of n3")])
+def test_a_switch_needs_every_quota_to_hold_the_data(archived, repository, position, text):
+    holdfastctl(archived.endpoints, "put", "key", stdin=os.urandom(100_000).hex().encode())
+    with standbys_of(archived.peer_urls, repository, size=3) as group:
+        small = group.nodes[position]
+        small.flags = [*small.flags, "--quota-backend-bytes=65536"]
+        first = group.start().nodes[0]
+        wait_until(lambda: "would reject writes once promoted" in state(small), "the standby is still ready")
+        refused = holdfastctl(first.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
+        assert refused.returncode == 1 and text.encode() in refused.stderr
+        assert b"Stopping writes" not in refused.stdout and accepts_writes(archived.endpoints)
+
+
+def test_a_switch_needs_disk_space(archived, standby):
+    with small_disk(150) as disk:
+        standby.data_dir = f"{disk}/standby"
+        standby.start().wait_ready()
+        refused = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
+        standby.kill()
+    assert b"not started" in refused.stderr and b"its disk is nearly full" in refused.stderr
+
+
+def promote_at_a_terminal(node, answer):
+    master, terminal = pty.openpty()
+    try:
+        os.write(master, answer)
+        return subprocess.run([HOLDFASTCTL, "--endpoints", node.endpoint, "standby", "promote"], check=False,
+                              stdin=terminal, stderr=terminal, stdout=subprocess.PIPE, timeout=WAIT_S)
+    finally:
+        os.close(master)
+        os.close(terminal)
+
+
+def test_a_promotion_needs_a_confirmation(repository):
+    with Cluster(1, flags=["--backup-repository", repository, "--backup-heartbeat-timeout=1s"]) as old, \
+            standbys_of(repository, repository) as group:
+        wait_archived(old.start())
+        [standby] = group.start().nodes
+        old.nodes[0].kill()
+        unattended = holdfastctl(standby.endpoint, "standby", "promote", check=False, stdin=b"y\n")
+        assert unattended.returncode == 1 and b"--old-members-stopped" in unattended.stderr
+        assert b"all that it acknowledges is lost" in unattended.stdout
+        assert promote_at_a_terminal(standby, b"n\n").returncode == 1
+        assert promote_at_a_terminal(standby, b"y\n").returncode == 0
+        assert accepts_writes(standby.endpoint)
+
+
 def test_a_promotion_warns_of_the_old_region(archived, standby):
     standby.start().wait_ready()
     for node in archived.nodes:
         node.kill()
-    assert b"may still be taking writes" in holdfastctl(standby.endpoint, "standby", "promote").stderr
+    assert b"may still be taking writes" in holdfastctl(standby.endpoint, "standby", "promote", "--force").stderr
 
 
 def test_a_promotion_shows_its_wait_for_the_lease(repository):
@@ -84,7 +134,8 @@ def test_a_silent_repository_is_reported(repository):
             assert "has not written to this repository for" in text and "caught up with" not in text
             status = json.loads(holdfastctl(standby.endpoint, "standby", "status", "-w", "json").stdout)
             assert status["endpoint"] == standby.endpoint and status["status"]["archive_silent_ms"] >= 2000
-            assert b"has seen no write to its repository" in holdfastctl(standby.endpoint, "standby", "promote").stderr
+            assert b"has seen no write to its repository" in holdfastctl(standby.endpoint, "standby", "promote",
+                                                                         "--old-members-stopped").stderr
             assert accepts_writes(standby.endpoint)
         finally:
             standby.kill()
@@ -98,6 +149,7 @@ def test_a_promotion_leaves_a_hung_repository_behind(archived, standby, reposito
         for node in archived.nodes:
             node.kill()
         assert b"nothing could be fenced" in holdfastctl(standby.endpoint, "standby", "promote",
+                                                         "--old-members-stopped",
                                                          "--without-archive").stderr
         assert accepts_writes(standby.endpoint)
     finally:
@@ -162,7 +214,7 @@ def test_a_promotion_fails_if_a_standby_with_less_data_has_won(archived, standby
             node.kill()
         shutil.rmtree(repository[7:])
         winner.start().wait_for("cannot follow the archive")
-        holdfastctl(winner.endpoint, "standby", "promote", "--without-archive")
+        holdfastctl(winner.endpoint, "standby", "promote", "--old-members-stopped", "--without-archive")
         holdfastctl(winner.endpoint, "put", "key", "new")
         assert revision_of(winner.endpoint) % BUMP == lost_revision
         targets = [standby, winner]
@@ -172,7 +224,8 @@ def test_a_promotion_fails_if_a_standby_with_less_data_has_won(archived, standby
             return targets.pop(0) if promotes else targets[0]
 
         with proxy(route) as endpoint:
-            result = holdfastctl(endpoint, "standby", "promote", "--without-archive", *flags, check=False)
+            result = holdfastctl(endpoint, "standby", "promote",
+                                 "--old-members-stopped", "--without-archive", *flags, check=False)
         assert result.returncode == 1 and b"check the data before you send clients" in result.stderr
     finally:
         winner.kill()
@@ -191,9 +244,10 @@ def test_a_promotion_fails_if_the_new_cluster_is_fenced(archived, standby, repos
         for node in archived.nodes:
             node.kill()
         cut.touch()
-        holdfastctl(other.endpoint, "standby", "promote")
+        holdfastctl(other.endpoint, "standby", "promote", "--force")
         with late_fence(standby) if is_late else contextlib.nullcontext(standby.endpoint) as endpoint:
-            result = holdfastctl(endpoint, "standby", "promote", "--without-archive", check=False)
+            result = holdfastctl(endpoint, "standby", "promote",
+                                 "--old-members-stopped", "--without-archive", check=False)
         assert result.returncode == 1 and b"the new cluster is fenced: timeline 2" in result.stderr
     finally:
         other.kill()
@@ -204,7 +258,7 @@ def test_a_promoted_member_can_be_forced(repository):
         old.start()
         [node] = group.start().nodes
         old.nodes[0].kill()
-        holdfastctl(node.endpoint, "standby", "promote")
+        holdfastctl(node.endpoint, "standby", "promote", "--force")
         wait_until(lambda: node.record["state"] == "member", "the promotion did not end")
         node.kill()
         node.flags = [*node.flags[:4], "--backup-repository", repository, "--force-new-cluster"]
@@ -218,6 +272,6 @@ def test_a_standby_with_another_list_is_not_promoted_with_the_group(repository):
         odd.flags = [*odd.flags, "--initial-cluster", f"{odd.name}={odd.peer_url},n1={group.nodes[0].peer_url}"]
         group.start()
         old.nodes[0].kill()
-        holdfastctl(group.nodes[0].endpoint, "standby", "promote")
+        holdfastctl(group.nodes[0].endpoint, "standby", "promote", "--force")
         odd.wait_for("ignoring a standby whose --initial-cluster differs")
         assert "this standby was promoted" not in odd.log

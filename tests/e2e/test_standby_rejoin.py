@@ -67,7 +67,7 @@ def promoted(primary, repository):
         group.start()
         for node in primary.nodes:
             node.kill()
-        holdfastctl(group.nodes[0].endpoint, "standby", "promote")
+        holdfastctl(group.nodes[0].endpoint, "standby", "promote", "--force")
         put(group, "new")
         wait_healthy(group)
         wait_until(lambda: len(bases(repository)) == 2, "no base backup")
@@ -109,7 +109,7 @@ def test_a_member_of_a_superseded_cluster_stays_a_standby(primary, repository, t
         member.kill()
     mirror = mirror_of(repository, tmp_path_factory.mktemp("mirror"))
     with standbys_of(repository, repository) as successor:
-        holdfastctl(successor.start().endpoints, "standby", "promote")
+        holdfastctl(successor.start().endpoints, "standby", "promote", "--force")
         put(successor, "new")
         for other in others:
             other.flags = [mirror if flag == repository else flag for flag in other.flags]
@@ -163,7 +163,7 @@ def test_a_replaced_member_that_awaits_repair_follows_the_successor(primary, rep
         member.kill()
     pathlib.Path(node.data_dir, "member/snap/db").write_bytes(b"damaged" * 4096)
     with standbys_of(repository, repository) as successor:
-        holdfastctl(successor.start().endpoints, "standby", "promote")
+        holdfastctl(successor.start().endpoints, "standby", "promote", "--force")
         put(successor, "new")
         node.start().wait_for("restarting as a standby of its successor")
         wait_standby(node)

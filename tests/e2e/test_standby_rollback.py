@@ -74,7 +74,8 @@ def roll_back_a_new_copy(site, tmp_path):
 def test_a_promotion_below_the_minimum_recovery_point_warns(site, tmp_path):
     site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
     roll_back_a_new_copy(site, tmp_path)
-    assert b"revoked credentials" in control(site.standby, "standby", "promote", "--without-archive").stderr
+    assert b"revoked credentials" in control(site.standby, "standby", "promote",
+                                             "--old-members-stopped", "--without-archive").stderr
 
 
 def test_a_new_copy_stays_closed_until_it_has_the_old_users(site, tmp_path):
@@ -166,7 +167,7 @@ def test_a_promotion_that_waits_at_a_gap_names_the_remedy(site):
     site.cluster.nodes[0].kill()
     gap.unlink()
     site.standby.start().wait_for("the archive is missing the log")
-    with subprocess.Popen([HOLDFASTCTL, "--socket", site.standby.data_dir, "standby", "promote"],
+    with subprocess.Popen([HOLDFASTCTL, "--socket", site.standby.data_dir, "standby", "promote", "--force"],
                           stdout=subprocess.PIPE, text=True) as promotion:
         waiting = next((line for line in promotion.stdout if line.startswith("Still waiting")), "")
         promotion.kill()
@@ -187,7 +188,7 @@ def test_a_closed_initial_copy_is_promoted_through_the_control_socket(site):
     site.cluster.nodes[0].kill()
     site.standby.flags[1] = site.cluster.nodes[0].peer_url
     site.standby.start().wait_for(AWAITS_MEMBER)
-    holdfastctl(f"unix://{site.standby.member_dir}/control.sock", "standby", "promote")
+    holdfastctl(f"unix://{site.standby.member_dir}/control.sock", "standby", "promote", "--force")
     wait_until(lambda: site.read() == "old", "the standby was not promoted")
 
 
@@ -204,7 +205,7 @@ def test_a_rebuilt_copy_is_promoted_without_a_member(site):
     site.standby.start()
     wait_until(lambda: site.read() == "new" or AWAITS_MEMBER in site.standby.log, "the copy was not rebuilt")
     assert site.read() == "new" and len(site.copies()) == 1
-    holdfastctl(site.standby.endpoint, "standby", "promote")
+    holdfastctl(site.standby.endpoint, "standby", "promote", "--force")
 
 
 def test_a_rebuilt_initial_copy_still_waits_for_a_member(site):
@@ -279,7 +280,7 @@ def test_a_switch_to_a_closed_standby_stops_no_writes(site):
         assert refused.returncode != 0 and ALLOW.encode() in refused.stderr
         site.put("still accepted")
     site.cluster.nodes[0].kill()
-    assert b"will serve anonymous clients" in control(standby, "standby", "promote").stderr
+    assert b"will serve anonymous clients" in control(standby, "standby", "promote", "--force").stderr
 
 
 def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, tmp_path):
@@ -287,7 +288,7 @@ def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, t
     site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
     site.standby.start().wait_ready()
     member.kill()
-    control(site.standby, "standby", "promote")
+    control(site.standby, "standby", "promote", "--force")
     site.standby.wait_for("base backup complete")
     [successor] = timelines(site) - {old}
     wait_until(lambda: layout.heartbeats(site.root, successor.name), "no heartbeat")
@@ -357,7 +358,7 @@ def test_a_standby_never_returns_to_an_undone_promotion(site, tmp_path):
     try:
         promoted.start().wait_ready()
         member.kill()
-        control(promoted, "standby", "promote")
+        control(promoted, "standby", "promote", "--force")
         holdfastctl(promoted.endpoint, "put", "key", "undone")
         promoted.wait_for("base backup complete")
         wait_until(lambda: site.read() == "undone", "the promotion was not followed")
@@ -398,7 +399,7 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site, tmp_path):
         absent.kill()
     holdfastctl(member.endpoint, "put", "--command-timeout=1s", "key", "uncommitted", check=False)
     member.kill()
-    control(site.standby, "standby", "promote")
+    control(site.standby, "standby", "promote", "--force")
     site.standby.wait_for("base backup complete")
     [successor] = timelines(site) - {first}
     wait_until(lambda: layout.heartbeats(site.root, successor.name), "no heartbeat, for which a demotion waits")

@@ -40,7 +40,6 @@ static const char *const texts[EXEMPT_KINDS] = {
     [EXEMPT_ORACLE_OVERRIDE] = "oracle: a new primary needed no reason, after a flag or a rollback",
     [EXEMPT_ORACLE_REWIND] =
         "oracle: a new primary or a restore was allowed to lack archived writes",
-    [EXEMPT_ORACLE_SLOW_READ] = "oracle: a slow promotion lacked writes archived in the meantime",
     [EXEMPT_ORACLE_RECOVERY_POINT] = "oracle: the recovery point was not enforced after a rollback",
     [EXEMPT_ORACLE_REVISION] = "oracle: a revision was reused",
     [EXEMPT_ORACLE_VANISHED] = "oracle: `standby lost` omitted a lost write",

@@ -74,6 +74,7 @@ extern const struct scenario scenarios_of_watches[];
 extern const struct scenario scenarios_of_writes[];
 extern const struct scenario scenarios_of_years[];
 extern const struct scenario scenarios_of_disasters[];
+extern const struct scenario scenarios_of_promotions[];
 
 /* Submits a membership change directly to a node, and waits for the outcome. */
 enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what);

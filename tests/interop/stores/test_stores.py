@@ -92,7 +92,7 @@ def test_failover(store):
         wait_value(standbys.start(), "before")
         old, = primary.nodes
         old.kill()
-        holdfastctl(standbys.endpoints, "standby", "promote")
+        holdfastctl(standbys.endpoints, "standby", "promote", "--force")
         wait_until(lambda: accepts_writes(standbys.endpoints), "the new cluster does not accept writes")
         assert get(standbys.nodes[0], "key") == "before"
         old.start().wait_for("this cluster is fenced")

@@ -15,7 +15,8 @@ static void advance(void *owner, uint64_t for_ms)
 static struct tool_result run(struct world *w, const char *name, const char *line,
                               uint64_t patience_ms)
 {
-    const struct tool_options options = { w->run, advance, w, patience_ms };
+    const struct tool_options options = { w->run, advance, w, patience_ms,
+                                          w->hidden_from_operator };
     if (w->sim->has_failed)
         return (struct tool_result){ TOOL_INTERRUPTED, "" };
     struct tool_result r = tool_run(&options, line);
@@ -49,15 +50,15 @@ struct tool_result command_promote(struct world_host *h, struct promote_flags fl
     struct oracle *o = &h->world->oracle;
     struct oracle_state state;
     char command[LINE_BYTES];
-    snprintf(command, sizeof command, "standby promote%s%s%s%s%s", flags.forces ? " --force" : "",
+    snprintf(command, sizeof command, "standby promote%s%s%s%s%s%s", flags.forces ? " --force" : "",
+             flags.confirms ? " --old-members-stopped" : "",
              flags.without_archive ? " --without-archive" : "",
              flags.keeps_revisions ? " --keep-revisions" : "",
              flags.instead_of ? " --instead-of=" : "", flags.instead_of ? flags.instead_of : "");
-    oracle_permit(o, PERMIT_PROMOTION, h->host->index, 0);
+    oracle_permit(o, flags.forces || flags.without_archive ? PERMIT_PROMOTION : PERMIT_RECOVERY,
+                  h->host->index, 0);
     if (flags.without_archive)
         oracle_permit(o, PERMIT_REWIND, h->host->index, 0);
-    if (h->fault == WORLD_SLOW)
-        oracle_permit(o, PERMIT_SLOW_READ, h->host->index, o->archived);
     if (flags.instead_of)
         oracle_permit(o, PERMIT_SUPERSEDE, h->host->index, archive_current(h->world).number);
     o->keeps_revisions |= flags.keeps_revisions;
@@ -74,8 +75,11 @@ struct tool_result command_promote(struct world_host *h, struct promote_flags fl
         return r;
     const char *claim = strstr(r.output, "received everything up to ");
     const char *revision = claim ? strstr(claim, "revision ") : NULL;
-    if (!strstr(r.output, "may still be taking writes") && !strstr(r.output, "cluster is fenced") &&
-        !(o->has_lease && strstr(r.output, "has expired")))
+    bool is_stopped =
+        strstr(r.output, "cluster is fenced") || (o->has_lease && strstr(r.output, "has expired"));
+    if (!is_stopped && !flags.forces && !flags.confirms)
+        sim_fail(o->sim, "`standby promote` had no fence, lease or confirmation");
+    else if (!is_stopped && !strstr(r.output, "may still be taking writes"))
         sim_fail(o->sim, "`standby promote` did not say whether the old cluster may still write");
     else if (!revision)
         sim_fail(o->sim, "`standby promote` did not report a recovery point");

@@ -388,7 +388,7 @@ static void test_choice_of_standby(struct scenario_run *s)
         world_stop(h, false);
     WORLD_EACH_AT (h, w, 1)
         h->promoted_us = UINT64_MAX; /* the command runs until the end, and may choose any */
-    struct tool_result r = tool_run(&(struct tool_options){ s, advance, w, WORLD_PATIENCE_MS },
+    struct tool_result r = tool_run(&(struct tool_options){ s, advance, w, WORLD_PATIENCE_MS, 0 },
                                     "standby promote --force --command-timeout=1500ms "
                                     "--endpoints=10.0.0.4:2379,10.0.0.5:2379,10.0.0.6:2379");
     scenario_expect(s, r.code == 0, "exit code %d: %s", r.code, r.output);

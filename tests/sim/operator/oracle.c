@@ -168,16 +168,6 @@ static bool are_unrelated(const struct oracle *o, const struct oracle_cluster *a
            (a->erased_us != 0 && a->erased_us < b_us) || (b->erased_us != 0 && b->erased_us < a_us);
 }
 
-/* A live primary keeps archiving between a promotion's last read and its record. */
-static bool has_read_slowly(const struct oracle *o, uint32_t fork)
-{
-    for (const struct oracle_permit *p = o->permits; p < o->permits + o->permit_count; p++)
-        if (p->kind == PERMIT_SLOW_READ && p->from_us >= o->primary->primary_us &&
-            oracle_includes(o, fork, (uint32_t)p->value))
-            return true;
-    return false;
-}
-
 /* Returns NULL if `next` may replace the primary, or else what is wrong with it. */
 static const char *succession_fault(const struct oracle *o, const struct oracle_cluster *next)
 {
@@ -195,8 +185,7 @@ static const char *succession_fault(const struct oracle *o, const struct oracle_
     if (!oracle_includes(o, old->last, fork) || !oracle_includes(o, fork, anchor_of(o, old->base)))
         return "it does not fork from the primary";
     if (!oracle_includes(o, fork, o->archived) &&
-        !exempt_if(is_permitted(o, PERMIT_REWIND), EXEMPT_ORACLE_REWIND) &&
-        !exempt_if(has_read_slowly(o, fork), EXEMPT_ORACLE_SLOW_READ))
+        !exempt_if(is_permitted(o, PERMIT_REWIND), EXEMPT_ORACLE_REWIND))
         return "it lacks archived writes";
     if (is_permitted(o, PERMIT_PROMOTION))
         return NULL;

@@ -8,9 +8,10 @@
  * A write is *confirmed* if the cluster has a lease, or its site has had a healthy repository for
  * ORACLE_NOTICE_US. The *primary* is the last cluster that began to acknowledge confirmed writes.
  *
- * 1. A former primary never acknowledges a confirmed write. A new one needs a reason: a promotion,
- *    a restore or forced restart while the primary was silent, or a flag that names the primary's
- *    timeline. Without that flag, it must fork from the primary.
+ * 1. A former primary never acknowledges a confirmed write. A new one needs a reason: a switchover,
+ *    a promotion with --force or --without-archive, any other promotion, restore or forced restart
+ *    while the primary was silent, or a flag that names the primary's timeline. Without that flag,
+ *    it must fork from the primary.
  * 2. A restore, promotion or switchover that succeeds has the data that it reports. A write that
  *    the primary has had time to archive survives, unless the operator chose an earlier state.
  * 3. An acknowledged write is in the final state, or `standby lost` lists it.
@@ -22,7 +23,6 @@
  *   that has never reached the repository may not write at all.
  * - A forced or promoted cluster that has not reached the repository may reuse revisions, and its
  *   writes disappear with its disks. --keep-revisions may reuse revisions too.
- * - A promotion through a slow repository may lack what a live primary archives meanwhile.
  * - A rollback of the repository may lose earlier writes of other clusters than the final one. If
  *   it removes a timeline record, new primaries need no reason, former ones may return twice,
  *   revisions may be reused, leases no longer apply, and writes may disappear with their disks.
@@ -88,9 +88,8 @@ struct oracle_cluster {
 
 enum oracle_permit_kind {
     PERMIT_PROMOTION,  /* supersedes a live cluster */
-    PERMIT_RECOVERY,   /* a restore or forced restart */
+    PERMIT_RECOVERY,   /* a restore, a forced restart, or a promotion that checks the heartbeat */
     PERMIT_REWIND,     /* gives up archived writes */
-    PERMIT_SLOW_READ,  /* of the archive, by a promotion; `value` is what was archived by then */
     PERMIT_SUPERSEDE,  /* `value` is a timeline's number */
     PERMIT_START_OVER, /* `value` is a history ID */
 };

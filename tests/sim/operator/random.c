@@ -253,13 +253,16 @@ static void promote(struct action *a)
 {
     const struct timeline_record current = archive_current(a->world);
     bool replaces = current.reason == EPOCH_PROMOTION && one_in(a, 3);
-    const struct promote_flags flags = { .forces = !one_in(a, 5),
+    const struct promote_flags flags = { .forces = !one_in(a, 3),
+                                         .confirms = !one_in(a, 4),
                                          .without_archive = one_in(a, 3),
                                          .keeps_revisions = one_in(a, 25),
                                          .instead_of = replaces ? current.writer : NULL };
     struct world_host *h = likely_host(a, world_is_standby);
     outage_choose(a, h);
+    a->world->hidden_from_operator = one_in(a, 2) ? ~(1u << h->host->index) : 0;
     command_promote(h, flags, patience_choose(a));
+    a->world->hidden_from_operator = 0;
 }
 
 static void switch_over(struct action *a)

@@ -151,8 +151,14 @@ void *__wrap_client_ask(struct connection *c, const struct client_method *method
                                         .is_unsent = true,
                                         .message = "context deadline exceeded" };
     while (now_us() < end_us && !is_killed()) {
-        const struct scenario_op *op = scenario_begin(
-            tool.options->run, node_of(c->endpoints[c->current]), method->path, request);
+        uint32_t node = node_of(c->endpoints[c->current]);
+        if (tool.options->hidden & 1u << node) {
+            c->current = (c->current + 1) % c->count;
+            wait_ms(RETRY_MS);
+            continue;
+        }
+        const struct scenario_op *op =
+            scenario_begin(tool.options->run, node, method->path, request);
         const struct sim_call *call = &op->call;
         while (!op->is_done && now_us() < end_us && !is_killed())
             wait_ms(POLL_MS);

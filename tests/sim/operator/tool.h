@@ -17,6 +17,7 @@ struct tool_options {
     void (*advance)(void *owner, uint64_t for_ms); /* runs the simulation */
     void *owner;
     uint64_t patience_ms; /* then the command is killed; 0: it only reads the repository */
+    uint32_t hidden;      /* bit mask of the hosts that the command cannot reach */
 };
 
 struct tool_result {

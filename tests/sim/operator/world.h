@@ -88,6 +88,7 @@ struct world {
     uint32_t host_count;
     uint32_t heads[WORLD_SITES];       /* the newest write that each site's clients know */
     uint64_t unfenced_us[WORLD_SITES]; /* like promoted_us, for `unfence` and `standby switch` */
+    uint32_t hidden_from_operator;     /* bit mask of the hosts that commands cannot reach */
     bool is_writing;
     struct tally tally;
     struct oracle oracle;
@@ -161,6 +162,7 @@ void archive_roll_back(struct world *w, uint64_t puts); /* undoes this many */
 
 struct promote_flags {
     bool forces;
+    bool confirms; /* --old-members-stopped */
     bool without_archive;
     bool keeps_revisions;
     const char *instead_of; /* NULL: none */

@@ -5,9 +5,13 @@
 
 #include "maintenance.pb-c.h"
 #include "tools/ctl/cli/probe.h"
+#include "tools/ctl/cluster/standby.h"
 #include "tools/ctl/migrate/source.h"
 
 enum { PROBE_MS_MAX = 5000 };
+
+/* If the heartbeat is checked too, the probe only finds a sign of life sooner. */
+constexpr uint64_t BRIEF_PROBE_MS = 1500;
 
 Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl, struct arena *arena,
                                                       struct ctl_error *ret_error)
@@ -18,13 +22,14 @@ Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl, str
 
 /* Requests each member's status. They are most likely all down, so the timeout is capped. */
 static struct ctl_probes members_probe(const struct ctl *ctl,
-                                       const Etcdserverpb__MemberListResponse *list)
+                                       const Etcdserverpb__MemberListResponse *list,
+                                       uint64_t timeout_ms)
 {
     static struct ctl short_timeout; /* large */
     static const Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
     short_timeout = *ctl;
     struct flag_value *timeout = ctl_flag_override(&short_timeout.args, &ctl_command_timeout_flag);
-    timeout->ms = timeout->ms > PROBE_MS_MAX ? PROBE_MS_MAX : timeout->ms;
+    timeout->ms = timeout->ms > timeout_ms ? timeout_ms : timeout->ms;
     const struct ctl_probe spec = { .method = &client_maintenance_status, .request = &status.base };
     struct slice urls[CTL_ENDPOINT_COUNT_MAX];
     size_t count = 0;
@@ -35,20 +40,116 @@ static struct ctl_probes members_probe(const struct ctl *ctl,
     return ctl_probes_run(&short_timeout, urls, count, &spec);
 }
 
-bool old_cluster_is_down(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
-                         struct ctl_error *ret_error)
+/* ---- signs of life ---- */
+
+static bool refuse(struct ctl_error *ret_error, const char *sign, const char *where)
 {
-    struct ctl_probes probes = members_probe(ctl, list);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the old cluster still %s %s, so promoting would lose writes and could cause "
+                    "split brain; use `standby switch`, stop it first, or add --force",
+                    sign, where);
+}
+
+static bool members_are_silent(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
+                               uint64_t timeout_ms, struct ctl_error *ret_error)
+{
+    struct ctl_probes probes = members_probe(ctl, list, timeout_ms);
     bool is_down = true;
     for (size_t i = 0; i < probes.count && probes.items && is_down; i++)
         is_down = probes.items[i].response == NULL ||
-                  ctl_fail(ret_error, CTL_EXIT_ERROR,
-                           "the old cluster still responds at %s, so promoting would cause split "
-                           "brain; stop it first, or add --force",
-                           probes.items[i].name);
+                  refuse(ret_error, "responds at", probes.items[i].name);
     ctl_probes_done(&probes);
     return is_down;
 }
+
+/* The standby may reach members that this machine does not. */
+static bool standby_is_alone(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    CTL_ARENA(arena);
+    const Holdfastpb__StandbyResponse *r = standby_require(ctl, nullptr, &arena, ret_error);
+    return r && (r->member[0] == '\0' || refuse(ret_error, "serves the standby at", r->member));
+}
+
+static const Holdfastpb__StandbyResponse *observe(const struct ctl *ctl, struct arena *arena,
+                                                  struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    request.observes = true;
+    const Holdfastpb__StandbyResponse *r = standby_require(ctl, &request, arena, ret_error);
+    if (!r || r->liveness)
+        return r;
+    ctl_fail(ret_error, CTL_EXIT_ERROR,
+             "the standby's release cannot check whether the old cluster is alive: make sure that "
+             "the old members serve no clients, and add --force");
+    return nullptr;
+}
+
+static const char *why_unknown(const Holdfastpb__StandbyResponse *r)
+{
+    if (r->liveness->error[0] != '\0')
+        return r->liveness->error;
+    return r->archive_error[0] != '\0' ? r->archive_error : "the repository is slow or unreliable";
+}
+
+/* Only what the standby has seen after `began_ms` counts. A segment is a write too, so the time
+ * limit starts again while the standby replays the archive. */
+static bool silence_wait(const struct ctl *ctl, uint64_t began_ms,
+                         enum old_cluster_state *ret_state, struct ctl_error *ret_error)
+{
+    uint64_t progress_ms = began_ms;
+    int64_t revision = 0;
+    for (bool is_explained = false;; clock_sleep_ms(STANDBY_POLL_MS)) {
+        CTL_ARENA(arena);
+        uint64_t now_ms = clock_now_ms();
+        const Holdfastpb__StandbyResponse *r = observe(ctl, &arena, ret_error);
+        if (!r)
+            return false;
+        const Holdfastpb__Liveness *l = r->liveness;
+        if (l->alive_age_ms <= now_ms - began_ms)
+            return refuse(ret_error, "writes to", "its repository");
+        if (l->read_age_ms <= now_ms - began_ms && (l->is_fenced || l->is_silent)) {
+            *ret_state = l->is_fenced   ? OLD_CLUSTER_FENCED
+                         : l->has_lease ? OLD_CLUSTER_LEASED
+                                        : OLD_CLUSTER_UNKNOWN;
+            return true;
+        }
+        progress_ms = r->header->revision > revision ? now_ms : progress_ms;
+        revision = r->header->revision;
+        if (now_ms > progress_ms + l->timeout_ms + STANDBY_TIMEOUT_MS)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "cannot tell whether the old cluster is alive: %s. If the archive is "
+                            "lost, run `standby promote --without-archive`",
+                            why_unknown(r));
+        if (!is_explained && now_ms >= began_ms + BRIEF_PROBE_MS) {
+            is_explained = true;
+            if (l->error[0] != '\0' || r->archive_error[0] != '\0')
+                printf("Cannot check the old cluster's heartbeat yet: %s.\n", why_unknown(r));
+            else
+                printf("Waiting until the old cluster has written no heartbeat for %" PRIu32
+                       " s.\n",
+                       (l->timeout_ms + 999) / 1000);
+            fflush(stdout);
+        }
+    }
+}
+
+bool old_cluster_check(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
+                       bool without_archive, enum old_cluster_state *ret_state,
+                       struct ctl_error *ret_error)
+{
+    CTL_ARENA(arena);
+    *ret_state = OLD_CLUSTER_UNKNOWN;
+    if (without_archive)
+        return members_are_silent(ctl, list, PROBE_MS_MAX, ret_error) &&
+               standby_is_alone(ctl, ret_error);
+    uint64_t began_ms = clock_now_ms();
+    return observe(ctl, &arena, ret_error) &&
+           members_are_silent(ctl, list, BRIEF_PROBE_MS, ret_error) &&
+           silence_wait(ctl, began_ms, ret_state, ret_error) &&
+           (*ret_state == OLD_CLUSTER_FENCED || standby_is_alone(ctl, ret_error));
+}
+
+/* ---- fencing ---- */
 
 static bool is_member_of(const struct ctl_probe *probe,
                          const Etcdserverpb__MemberListResponse *list)
@@ -88,7 +189,7 @@ bool old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResp
     Etcdserverpb__MemberListResponse *now = old ? old_cluster_members(ctl, &arena, &error) : NULL;
     if (now == NULL)
         return false;
-    struct ctl_probes probes = members_probe(ctl, old);
+    struct ctl_probes probes = members_probe(ctl, old, PROBE_MS_MAX);
     bool is_fenced = false;
     for (size_t i = 0; i < probes.count && probes.items && !is_fenced; i++)
         is_fenced = is_member_of(&probes.items[i], old) && !is_member_of(&probes.items[i], now) &&

@@ -12,9 +12,19 @@
 Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl, struct arena *arena,
                                                       struct ctl_error *ret_error);
 
-/* Returns false, naming the member in the error, if any of these members still responds. */
-bool old_cluster_is_down(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
-                         struct ctl_error *ret_error);
+/* What keeps an old cluster that shows no sign of life from serving clients. */
+enum old_cluster_state : uint8_t {
+    OLD_CLUSTER_UNKNOWN, /* perhaps nothing: it may merely be cut off */
+    OLD_CLUSTER_LEASED,  /* its lease, once the promotion has waited that out */
+    OLD_CLUSTER_FENCED,
+};
+
+/* Fails if one of these members responds to this machine or to the standby at --endpoints, or if
+ * the cluster still writes to its repository. That takes up to a heartbeat timeout to rule out,
+ * unless `without_archive` skips it. */
+bool old_cluster_check(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
+                       bool without_archive, enum old_cluster_state *ret_state,
+                       struct ctl_error *ret_error) MUST_USE;
 
 /* After the promotion, raises the MOVED alarm through any old member that responds. Returns
  * whether one has confirmed that. `old` may be NULL. */

@@ -65,3 +65,27 @@ Test(silence, a_failed_read_is_no_evidence)
     cr_assert_eq(poll_at(9000), 0);
     cr_assert(silence.is_failing);
 }
+
+Test(silence, a_new_heartbeat_shows_life_only_after_the_previous_read)
+{
+    beat();
+    poll_at(9000);
+    cr_assert_eq(silence.alive_ms, 5000);
+}
+
+Test(silence, a_backfill_is_no_sign_of_life)
+{
+    silence_on_segment(&silence, 5400, 5500);
+    cr_assert_lt(silence.alive_ms, 5000);
+    silence_on_segment(&silence, 5600, 5700);
+    cr_assert_geq(silence.alive_ms, 5000);
+}
+
+Test(silence, the_cluster_gets_time_to_write_after_an_outage_of_the_repository)
+{
+    silence_on_failure(&silence, 6900);
+    cr_assert_eq(poll_at(7000), 2000);
+    cr_assert_not(silence_is_conclusive(&silence));
+    poll_at(8000);
+    cr_assert(silence_is_conclusive(&silence));
+}
