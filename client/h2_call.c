@@ -223,11 +223,14 @@ static void call_finish_closed(struct client_h2 *h2, struct client_h2_result *re
     } else if (call->grpc_status == GRPC_OK) {
         result->error.code = GRPC_OK;
     } else if (call->grpc_status == GRPC_UNAVAILABLE &&
-               strcmp(call->grpc_message, ETCD_REDIRECT_TEXT) == 0) {
+               strncmp(call->grpc_message, ETCD_REDIRECT_TEXT, strlen(ETCD_REDIRECT_TEXT)) == 0) {
         result->from_server = true;
         result->reached_server = false;
+        /* A proxy that is built on etcd's Go client passes on the text without a reason. */
         client_error_set(&result->error, GRPC_UNAVAILABLE,
-                         ETCD_REDIRECT_TEXT ": this member cannot serve now; use another endpoint");
+                         call->grpc_message[strlen(ETCD_REDIRECT_TEXT)] != '\0' ? call->grpc_message
+                                                                                : ETCD_REDIRECT_TEXT
+                             ": this member cannot serve now; use another endpoint");
     } else if (call->grpc_status > 0) {
         result->from_server = true;
         client_error_set(&result->error,

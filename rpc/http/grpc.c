@@ -285,6 +285,15 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_status status, const cha
     http2_stream_finish(&call->stream, (uint32_t)status, slice_of_text(text ? text : ""));
 }
 
+void grpc_call_turn_away(struct grpc_call *call)
+{
+    struct http2 *session = call->stream.session;
+    if (!session->ng || session->closing)
+        return;
+    http2_shutdown(session);
+    conn_turn_away(session->conn);
+}
+
 void grpc_call_throttle(struct grpc_call *call)
 {
     conn_throttle(call->stream.session->conn);

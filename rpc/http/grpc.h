@@ -64,6 +64,7 @@ struct http_env;
 struct grpc_metadata {
     struct slice authorization; /* the token, from "token" or else "authorization"; or empty */
     bool has_leader;            /* "hasleader: true": reject the call if there is no leader */
+    bool is_from_go_client;     /* etcd's, which alone sends "client-api-version" */
     bool is_token_rejected;     /* the token can never become valid, so skip verifying it again */
 };
 
@@ -334,6 +335,11 @@ void grpc_call_on_drained(struct grpc_call *call, void (*fn)(void *owner, struct
 /* Ends the call. `text` is the status message, which may contain any bytes (it is percent-encoded
  * on the wire), or NULL with GRPC_OK. */
 void grpc_call_finish(struct grpc_call *call, enum grpc_status status, const char *text);
+
+/* Makes a gRPC client leave this endpoint out for its connection backoff of about a second: asks it
+ * to reconnect, and closes the new connection. Open calls continue. Does nothing for a local call.
+ */
+void grpc_call_turn_away(struct grpc_call *call);
 
 /* Stops reading from the call's connection until grpc_server_unthrottle, or for 500 ms. */
 void grpc_call_throttle(struct grpc_call *call);

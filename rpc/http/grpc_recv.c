@@ -271,6 +271,9 @@ static bool on_grpc_header(struct grpc_call *call, struct slice name, struct sli
         if (IS(name, "grpc-encoding") && !IS(value, "identity"))
             return save_header(call, value, &call->encoding);
         return true;
+    case sizeof "client-api-version" - 1:
+        call->metadata.is_from_go_client |= IS(name, "client-api-version");
+        return true;
     default:
         return true;
     }

@@ -36,6 +36,7 @@
 
 #include "base/buffer.h"
 #include "base/io.h"
+#include "rpc/wire/addr.h"
 #include "rpc/wire/conn_usage.h"
 #include "rpc/wire/counters.h"
 #include "rpc/wire/stream.h"
@@ -129,6 +130,14 @@ struct conn_pool_time {
     uint64_t resume_ms;      /* input is throttled until this time */
 };
 
+constexpr size_t CONN_TURNED_AWAY_MAX = 32; /* beyond that, the oldest is forgotten */
+constexpr uint64_t CONN_TURNED_AWAY_MS = 500;
+
+struct conn_turned_away {
+    struct addr_host host;
+    uint64_t until_ms;
+};
+
 struct conn_set {
     struct conn_options options;
     struct budget budget; /* the owner sets the limits for what its sessions charge */
@@ -147,6 +156,8 @@ struct conn_set {
     struct conn_spare *spare; /* free list of output buffers */
     size_t spare_count;
     bool is_closing; /* do not drain connections */
+    struct conn_turned_away turned_away[CONN_TURNED_AWAY_MAX];
+    size_t turned_away_next;
 };
 
 struct conn_out {
@@ -242,6 +253,10 @@ bool conn_is_contended(const struct conn *c);
 /* Stops reading from the connection until unthrottled, for at most CONN_THROTTLE_MS. Its requests
  * queue up at the client, at no cost to the server. A second call has no effect. */
 void conn_throttle(struct conn *c);
+
+/* Closes the next connection from the same host at once, if it arrives within CONN_TURNED_AWAY_MS.
+ * The control socket is exempt. */
+void conn_turn_away(const struct conn *c);
 
 /* Resumes the `count` connections that have been throttled longest. */
 void conn_set_unthrottle(struct conn_set *set, size_t count);

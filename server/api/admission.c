@@ -30,6 +30,8 @@ bool api_is_serializable(const ProtobufCMessage *request)
 
 enum etcd_error api_fence_check(const struct api_call *call)
 {
+    if (api_redirect_ends_watch(call))
+        return ETCD_E_STANDBY;
     if (!node_is_fenced(call->api->options.node) || (call->method->traits & API_IGNORES_FENCE))
         return ETCD_OK;
     return call->checked_request && api_is_serializable(call->checked_request) ? ETCD_OK
@@ -166,7 +168,7 @@ void api_admit(struct api_call *call, const ProtobufCMessage *request)
 {
     enum etcd_error error = caller_check_method(call, request);
     if (api_redirects(call)) {
-        api_call_abort(call, ETCD_E_REDIRECT);
+        api_redirect(call);
         return;
     }
     if (error == ETCD_E_AUTH_UNKNOWN) {

@@ -7,7 +7,7 @@
  *   - The request is denied, but this member may not have applied a permission that the client has
  *     already been granted. The denial is confirmed after a ReadIndex.
  *
- * A member that is far behind sends the client elsewhere instead (redirect.h).
+ * A node that will not serve it soon sends the client elsewhere instead (redirect.h).
  *
  * Thread:   the event loop.
  * Bounds:   up to node_options.requests_max requests wait for the auth state; further ones fail
@@ -26,7 +26,8 @@ bool api_is_serializable(const ProtobufCMessage *request);
 
 /* Returns ETCD_E_MOVED if the cluster is fenced, unless the call is a serializable read or its
  * method has API_IGNORES_FENCE. This is checked at admission, again after each ReadIndex, and for
- * all open streams when the fence is applied. */
+ * all open streams when the fence is applied. Likewise, returns ETCD_E_STANDBY for a watch on a
+ * standby that has lost its source. */
 enum etcd_error api_fence_check(const struct api_call *call);
 
 #endif

@@ -18,6 +18,7 @@
 #include "rpc.pb-c.h"
 #include "server/api/audit.h"
 #include "server/api/method.h"
+#include "server/api/redirect.h"
 #include "server/api/short_reads.h"
 #include "server/api/slow.h"
 #include "server/auth/sessions.h"
@@ -90,7 +91,8 @@ struct api {
     struct slow_call slowest[SLOW_CALLS_MAX];
     uint64_t slow_calls;
     struct log_limit slow_log_limit;
-    bool was_fenced; /* as of the last turn */
+    struct api_redirect redirect;
+    bool was_fenced; /* or a standby without its source, as of the last turn */
     bool is_stopping;
 };
 

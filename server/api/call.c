@@ -316,15 +316,6 @@ void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size)
         block_reply(call, block, size);
 }
 
-static void finish_fenced(struct api_call *call)
-{
-    const char *reason = node_succession(call->api->options.node)->fence.reason;
-    struct error text;
-    error_set(&text, "%s%s%s", etcd_error_text(ETCD_E_MOVED), reason[0] != '\0' ? ": " : "",
-              reason);
-    grpc_call_finish(call->grpc, etcd_error_status(ETCD_E_MOVED), text.message);
-}
-
 static void finish_busy(struct api_call *call)
 {
     enum etcd_error error =
@@ -356,10 +347,10 @@ void api_call_finish(struct api_call *call, enum etcd_error error)
         error = ETCD_E_TOO_MANY_REQUESTS;
     call_release(call);
     call->audit.error = error;
+    if (error != ETCD_OK && api_redirect_finish(call, error))
+        return;
     if (error == ETCD_E_TOO_MANY_REQUESTS)
         finish_busy(call);
-    else if (error == ETCD_E_MOVED)
-        finish_fenced(call);
     else if (login_needs_other_text(call, error))
         finish_login(call, error);
     else

@@ -15,6 +15,8 @@
 
 #define ARCHIVE_SLOT "archive"
 
+struct contact;
+
 struct archive_options {
     struct io *io;
     struct node *node;
@@ -22,6 +24,7 @@ struct archive_options {
     const char *slot;               /* name of the replication slot; borrowed */
     uint32_t position;              /* among the cluster's archives, from 0 */
     const struct archive *first;    /* of the first repository, which decides; NULL: this one */
+    struct contact *contact;        /* borrowed; with no peers on a standby */
     const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
     bool needs_keys;                /* it has none, and may only continue an existing archive */
     uint64_t base_interval_ms;      /* between base backups */

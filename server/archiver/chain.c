@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/number.h"
+#include "server/archiver/contact.h"
 #include "server/archiver/internal.h"
 #include "server/node/suspend.h"
 #include "state/members/epoch.h"
@@ -92,6 +93,8 @@ static const char *why_suspended(const struct archive *a)
     uint64_t now_ms = io_now_ms(a->options.io);
     if (node_succession(a->options.node)->fence.index != 0)
         return NULL; /* clients get the fence's error instead */
+    if (contact_is_superseded(a->options.contact))
+        return "a cluster in the other region has superseded this one";
     if (t->is_withheld)
         return NULL; /* without an archive, nothing can supersede this cluster */
     if (t->has_diverged)
@@ -102,6 +105,9 @@ static const char *why_suspended(const struct archive *a)
         return "the lease in the backup repository cannot be renewed";
     if (!t->has_result && now_ms < a->chain.outage_ms + PATIENCE_MS)
         return "checking the backup repository for a promotion";
+    if (error_is_set(&a->chain.health.last_error) && now_ms < a->chain.outage_ms + PATIENCE_MS &&
+        !contact_has_asked_all(a->options.contact))
+        return "asking the standbys whether they have been promoted";
     if (is_uncompared(a) && (expects_scan(a, now_ms) || may_reuse_terms(a)))
         return a->ship.job.failures > 0 ? "the archive cannot be read; the leader's log says why"
                                         : "comparing the log with the archive";
@@ -638,6 +644,8 @@ static void term_update(struct archive *a, uint64_t now_ms)
                              .order_index = node_succession(a->options.node)->fence.order_index,
                              .follows_outage = now_ms < c->outage_ms + 2 * PATIENCE_MS };
     c->health = (struct fence_check){ .due_ms = term != 0 ? now_ms : 0 };
+    if (term != 0 && decides(a))
+        contact_refresh(a->options.contact);
 }
 
 /* Returns true while the cluster has yet to leave the epoch in which it has diverged. */

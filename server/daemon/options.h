@@ -143,6 +143,7 @@ struct options {
     uint64_t compaction_retention;       /* revisions, or ms; 0: no automatic compaction */
     const char *standby_of;              /* URL of the archive to follow; "": none */
     struct options_urls standby_members; /* if --standby-of lists peer URLs instead */
+    struct options_urls other_region_client_urls;
     bool standby_allow_no_auth;
     uint64_t standby_check_interval_ms;
     const char *fork_of; /* not a flag: takes the value of standby_of if there is a stop_at */

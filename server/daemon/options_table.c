@@ -168,6 +168,8 @@ static const struct flag *const flags[] = {
            "set"),
     OPTION(standby_of, "standby-of", FLAG_TEXT, "",
            "run as a standby of another cluster, given by its peer URLs or its repository URL"),
+    OPTION(other_region_client_urls, "other-region-client-urls", FLAG_LIST, "",
+           "client URLs of the peers in --standby-of, which clients keep when they auto-sync"),
     OPTION(standby_allow_no_auth, "standby-allow-no-auth", FLAG_BOOL, "false",
            "with --backup-keys or --require-auth, let a standby or fork serve clients while "
            "authentication is disabled"),

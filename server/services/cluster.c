@@ -1,5 +1,6 @@
 /* etcdserverpb.Cluster: MemberList. */
 #include "cluster.pb-c.h"
+#include "server/archiver/contact.h"
 #include "server/services/handlers.h"
 
 /* Allocated in the call's arena. */
@@ -50,12 +51,37 @@ bool service_members_fill(struct api_call *call, Etcdserverpb__Member **members,
     return true;
 }
 
+/* The Go client's auto-sync replaces its endpoints with the client URLs of the started voters, and
+ * so would forget the region that it needs after a failover. Further members would upset tools that
+ * count them, so the last voter gets these URLs. Returns false if the arena is full. */
+static bool other_region_add(struct api_call *call, Etcdserverpb__Member **members, size_t count)
+{
+    const struct other_region *other = &services_of(call)->other_region;
+    while (count > 0 && (members[count - 1]->islearner || members[count - 1]->n_clienturls == 0))
+        count--;
+    if (count == 0 || other->client_url_count == 0 || !other->contact->is_established ||
+        !grpc_call_metadata(call->grpc)->is_from_go_client ||
+        !((const Etcdserverpb__MemberListRequest *)call->request)->linearizable)
+        return true;
+    Etcdserverpb__Member *last = members[count - 1];
+    char **urls =
+        arena_alloc(call->arena, (last->n_clienturls + other->client_url_count) * sizeof *urls);
+    if (!urls)
+        return false;
+    for (size_t i = 0; i < last->n_clienturls; i++)
+        urls[i] = last->clienturls[i];
+    for (size_t i = 0; i < other->client_url_count; i++)
+        urls[last->n_clienturls++] = (char *)other->client_urls[i];
+    last->clienturls = urls;
+    return true;
+}
+
 static void respond(struct api_call *call)
 {
     struct api *api = call->api;
     Etcdserverpb__Member *members[RAFT_MEMBERS_MAX];
     size_t count;
-    if (!service_members_fill(call, members, &count)) {
+    if (!service_members_fill(call, members, &count) || !other_region_add(call, members, count)) {
         api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
         return;
     }

@@ -58,7 +58,7 @@ void services_end_streams(struct services *s)
 
 void services_turn_end(struct services *s, struct grpc_server *grpc)
 {
-    api_redirect_turn_end(&s->api, &s->was_redirecting);
+    api_redirect_turn_end(&s->api);
     api_turn_end(&s->api, grpc);
     watches_turn_end(&s->watches, &s->api);
     service_health_turn_end(s);

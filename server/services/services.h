@@ -29,13 +29,22 @@ enum {
 
 struct reflection;
 
+struct contact;
+
+/* For MemberList. All of it is borrowed, and zero on a standby or without a repository. */
+struct other_region {
+    const struct contact *contact;
+    const char *const *client_urls; /* --other-region-client-urls */
+    size_t client_url_count;
+};
+
 struct services {
     struct api api;
     uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
     uint32_t signatures_running; /* of JWTs; at most SERVICE_SIGNATURES_MAX */
     struct watches watches;
     struct list signature_waits; /* struct login, oldest first */
-    bool was_redirecting;        /* api_redirect_turn_end */
+    struct other_region other_region;
     uint64_t passwords_refused;
     uint64_t logins_failed;
     uint64_t logins_refused; /* by a rate limit */

@@ -6,6 +6,7 @@
 #include "backup/format/segment.h"
 #include "base/escape.h"
 #include "server/archiver/archive.h"
+#include "server/archiver/contact.h"
 #include "server/cluster/conflict.h"
 #include "server/node/auth_state.h"
 #include "server/node/follow.h"
@@ -274,7 +275,7 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
         item->is_promoting = query->is_promoting;
         item->timeline_in_doubt = query->timeline_in_doubt;
     }
-    if (conflict || query->is_probe) {
+    if (conflict || query->is_probe || contact_on_query(r->options.contact, query)) {
         response_send(r->options.node, reader,
                       &(struct peer_log_response){ .refusal = conflict ? conflict : "" });
         return;

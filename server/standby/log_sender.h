@@ -34,10 +34,13 @@ enum {
     LOG_SENDER_READ_INDEX_MS = 1500, /* after this, the standby gets entries but no confirmation */
 };
 
+struct contact;
+
 struct log_sender_options {
     struct io *io;
     struct node *node;
     const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
+    struct contact *contact;        /* borrowed; gets the queries of other clusters' members */
 };
 
 struct log_sender_counters {

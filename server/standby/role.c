@@ -48,7 +48,7 @@ void role_change_restart(struct role_change *change)
 {
     const struct role_config *config = change->config;
     if (!change->is_stopped)
-        config->restart(config->owner, EXIT_CODE_RESTART, restart_reason(change->role.kind));
+        config->on_role_changed(config, restart_reason(change->role.kind));
 }
 
 static void save_done(struct record_update *update, int err)

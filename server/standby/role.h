@@ -43,6 +43,11 @@ struct role_config {
     void (*restart)(void *owner, enum exit_code code, const char *text);
     standby_copy_fn *copy;
     void *owner;
+    /* Asks clients to leave, and returns whether they have. Call it until then. */
+    bool (*drain_clients)(void *server);
+    void *server;
+    /* Set by the role manager, which takes over until the restart. `why` is static. */
+    void (*on_role_changed)(const struct role_config *config, const char *why);
 };
 
 /* Prepares a job for the archive. It uses the repository only once trust_check has passed. */
@@ -72,7 +77,7 @@ bool role_change_is_pending(const struct role_change *change, uint64_t now_ms);
 /* Saves the role and restarts. Call again in later turns: it may have to wait, or fail. */
 void role_change_begin(struct role_change *change, const struct lifecycle_event *role);
 
-/* Restarts in the saved role. For the owner of on_saved. */
+/* Restarts in the saved role, once clients have left. For the owner of on_saved. */
 void role_change_restart(struct role_change *change);
 
 /* A write in progress completes, but the process is no longer restarted. */

@@ -27,6 +27,7 @@ struct role_manager {
     struct role_config config;
     enum start_kind start;
     bool is_stopped;
+    const char *restart_reason; /* nullptr until a new role has been saved */
     enum manager_role role;
     union {
         struct standby standby;
@@ -73,6 +74,22 @@ static void join_begin(struct role_manager *d)
     d->rejoining = (struct rejoin_wait){ .leader_ms = io_now_ms(d->config.io) };
 }
 
+static void on_role_changed(const struct role_config *config, const char *why)
+{
+    LIST_ENTRY((struct role_config *)config, struct role_manager, config)->restart_reason = why;
+    io_wake_at(config->io, io_now_ms(config->io));
+}
+
+/* A client whose connection is cut cannot know that its write had no effect, and gives up. One that
+ * has been asked to leave repeats it elsewhere. */
+static void restart_turn(struct role_manager *d, uint64_t now_ms)
+{
+    if (d->config.drain_clients(d->config.server))
+        d->config.restart(d->config.owner, EXIT_CODE_RESTART, d->restart_reason);
+    else
+        io_wake_at(d->config.io, now_ms + 1);
+}
+
 struct role_manager *role_manager_open(const struct role_config *config, enum start_kind start,
                                        const struct promotion_plan *plan)
 {
@@ -80,6 +97,7 @@ struct role_manager *role_manager_open(const struct role_config *config, enum st
     if (!d)
         return NULL;
     d->config = *config;
+    d->config.on_role_changed = on_role_changed;
     d->start = start;
     switch (start) {
     case START_STANDBY:
@@ -119,12 +137,21 @@ const char *role_manager_why_member(const struct role_manager *d)
                : "";
 }
 
+bool role_manager_is_demoting(const struct role_manager *d)
+{
+    return d->role == MANAGER_MEMBER && d->member.state != DEMOTION_WATCHING;
+}
+
 static void role_manager_turn_end(void *self)
 {
     struct role_manager *d = self;
     if (d->is_stopped || node_is_leaving(d->config.node))
         return;
     uint64_t now_ms = io_now_ms(d->config.io);
+    if (d->restart_reason) {
+        restart_turn(d, now_ms);
+        return;
+    }
     if (d->role == MANAGER_REJOINING && rejoin_wait_turn_end(&d->rejoining, &d->config, now_ms))
         become_member(d, DEMOTION_WATCHING);
     if (d->role == MANAGER_STANDBY)
@@ -141,8 +168,8 @@ static void role_manager_turn_end(void *self)
 static void role_manager_check_invariants(const void *self)
 {
     const struct role_manager *d = self;
-    if (d->is_stopped)
-        return; /* the node may be gone */
+    if (d->is_stopped || d->restart_reason)
+        return; /* the node may be gone, or the role is over */
     if (d->role == MANAGER_STANDBY)
         standby_check_invariants(&d->standby);
     else if (d->role == MANAGER_MEMBER)

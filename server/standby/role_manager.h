@@ -32,6 +32,9 @@ struct standby *role_manager_standby(struct role_manager *d);
  * and otherwise "". The result is valid until the end of the turn. */
 const char *role_manager_why_member(const struct role_manager *d);
 
+/* Whether the member has seen its successor serve, and is about to restart as its standby. */
+bool role_manager_is_demoting(const struct role_manager *d);
+
 extern const struct component_ops role_manager_component; /* after the node's */
 
 #endif

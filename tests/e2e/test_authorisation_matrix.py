@@ -147,9 +147,8 @@ def without_quorum(caller, level):
 
 
 def following(caller, level):
-    """A standby rejects requests that need a leader, including the lookup of a user or role."""
-    result = CALLERS[caller][level]
-    return {result, STANDBY} if result in (ALLOWED, DENIED) else {result}
+    """A standby redirects requests that need a leader, whoever sends them, since its users may be out of date."""
+    return {CALLERS[caller][level], STANDBY}
 
 
 def closed(caller, level):

@@ -29,7 +29,7 @@ def test_a_fenced_cluster_serves_only_its_operator(archived, standby, tmp_path):
         assert post(node, "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": "MOVED"})[0] == 200
         with pytest.raises(grpc.RpcError) as ended:
             next(watch)
-        assert ended.value.code() == grpc.StatusCode.UNAVAILABLE and "fenced: a switchover" in ended.value.details()
+        assert ended.value.code() == grpc.StatusCode.UNAVAILABLE and "fenced; use another" in ended.value.details()
         assert client.channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=WAIT_S) == NOT_SERVING
 
     for member in archived.nodes:

@@ -37,12 +37,12 @@ def latest(root):
 
 
 def wait_fenced(node):
-    """Returns the error that a client gets."""
+    """Returns the reason that the operator gets."""
     def refusal():
         return holdfastctl(node.endpoint, "put", "key", "refused", check=False).stderr.decode()
     wait_until(lambda: FENCED in refusal(), "the node is not fenced")
-    assert READY not in node.log and "SERVING" not in node.log
-    return refusal()
+    assert READY not in node.log and "SERVING" not in node.log and "unfence" not in refusal()
+    return holdfastctl(node.endpoint, "alarm", "list").stderr.decode()
 
 
 def twin_of(node, tmp_path):
@@ -140,7 +140,7 @@ def test_forking_from_a_superseded_timeline_takes_its_successors_number(root):
         try:
             new.start().wait_ready()
             old.kill()
-            control(new, "standby", "promote")
+            control(new, "standby", "promote", "--force")
             new.wait_for("base backup complete")  # `history` shows only the changes after it
             holdfastctl(new.endpoint, "put", "key", "promoted")
             promoted = revision_of(new.endpoint)
@@ -167,7 +167,7 @@ def test_a_gap_in_the_chain_makes_the_lost_writes_unknown(root):
         try:
             new.start().wait_ready()
             old.kill()
-            control(new, "standby", "promote")
+            control(new, "standby", "promote", "--force")
             new.wait_for("base backup complete")
         finally:
             new.kill()
@@ -326,7 +326,7 @@ def test_the_second_repository_is_no_way_around_the_fence(root, tmp_path):
             assert not accepts_writes(twin.endpoint) and accepts_writes(node.endpoint)
             standby.start().wait_ready()
             node.kill()
-            refusal = control(standby, "standby", "promote", check=False)
+            refusal = control(standby, "standby", "promote", "--force", check=False)
             assert refusal.returncode != 0 and b"cannot fence the cluster" in refusal.stderr
             assert "No superseded cluster" in ctl("standby", "lost", "--repository", f"file://{root}")
             assert "may be incomplete" in ctl("standby", "lost", "--repository", f"file://{second}", check=False)
@@ -370,7 +370,8 @@ def test_a_standby_is_not_promoted_in_a_repository_that_the_cluster_has_left(roo
             assert refusal.returncode != 0 and b"has moved to another one" in refusal.stderr
             assert len(records(root)) == 1 and accepts_writes(node.endpoint)
             node.kill()
-            assert b"may still be taking writes" in control(standby, "standby", "promote", "--without-archive").stderr
+            promoted = control(standby, "standby", "promote", "--old-members-stopped", "--without-archive")
+            assert b"may still be taking writes" in promoted.stderr
             assert value(standby) == "second"
         finally:
             standby.kill()
@@ -411,7 +412,7 @@ def test_a_cluster_without_its_first_repository_is_live_in_the_second(root, tmp_
         standby.start().wait_ready()
         node.kill()
         with unreachable(root):
-            holdfastctl(standby.endpoint, "standby", "promote", "--without-archive")
+            holdfastctl(standby.endpoint, "standby", "promote", "--old-members-stopped", "--without-archive")
             wait_until(lambda: layout.heartbeats(second, "00000002-*"), "the promoted cluster looks lost")
 
 

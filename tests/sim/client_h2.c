@@ -181,7 +181,7 @@ static int on_stream_close(nghttp2_session *session, int32_t stream_id, uint32_t
     if (has_status && !call->too_large && (call->grpc_status != GRPC_OK || reply_is_whole(call))) {
         call->status = (enum grpc_status)call->grpc_status;
         /* With another status, it would come from a nested call, which may follow a write. */
-        ASSERT(call->status == GRPC_UNAVAILABLE || strcmp(call->text, ETCD_REDIRECT_TEXT) != 0);
+        ASSERT(call->status == GRPC_UNAVAILABLE || !strstr(call->text, ETCD_REDIRECT_TEXT));
         sim_call_finish(call, SIM_RESPONDED);
     } else if (error == NGHTTP2_REFUSED_STREAM || !sim_call_is_sent(call)) {
         sim_call_finish(call, SIM_NOT_SENT);

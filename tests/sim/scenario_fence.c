@@ -211,7 +211,7 @@ static void fence(struct scenario_run *s, uint32_t node)
 static bool is_fenced(const struct scenario_response *response)
 {
     return response->status == GRPC_UNAVAILABLE &&
-           strstr(response->text, "this cluster is fenced: a switchover or promotion");
+           strstr(response->text, "this cluster is fenced; use another endpoint");
 }
 
 static void expect_fenced(struct scenario_run *s, struct scenario_op *op)
@@ -300,6 +300,8 @@ static void test_fenced_laggard(struct scenario_run *s)
                                   scenario_begin_put(s, laggard, "k", "v") };
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++)
         expect_fenced(s, ops[i]);
+    scenario_expect(s, strstr(ops[3]->response.text, ETCD_REDIRECT_TEXT),
+                    "a put that the fence has rejected was not redirected");
     scenario_expect(s, scenario_await(s, read_txn_begin(s, laggard, true))->is_ok,
                     "a serializable transaction was fenced");
 }
@@ -326,6 +328,8 @@ static void test_fenced_state(struct scenario_run *s)
     scenario_advance(s, 500);
     fence(s, leader);
     expect_fenced(s, waiter);
+    scenario_expect(s, !strstr(waiter->response.text, ETCD_REDIRECT_TEXT),
+                    "a lock was redirected after it wrote its key");
     scenario_advance(s, 2 * RETENTION_MS);
     sim_host_kill(scenario_host(s, leader));
     scenario_heal(s);

@@ -15,7 +15,8 @@ constexpr uint64_t REDIRECT_US_MAX = 3 * SCENARIO_ELECTION_MS * 1000ULL;
 
 static bool is_redirected(struct scenario_run *s, struct scenario_op *op)
 {
-    return strcmp(scenario_await(s, op)->text, "there is no connection available") == 0 &&
+    return strstr(scenario_await(s, op)->text, "there is no connection available") ==
+               op->response.text &&
            op->response.status == GRPC_UNAVAILABLE;
 }
 
@@ -120,6 +121,25 @@ static void test_reconnected(struct scenario_run *s)
     expect_no_effect(s, late);
 }
 
+/* No leader sends heartbeats to a disk that it has not admitted. */
+static void test_blank(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scenario_host(s, i)->flags.if_empty = IF_EMPTY_WAIT;
+    uint32_t blank = start(s);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(scenario_host(s, blank));
+    sim_host_wipe(scenario_host(s, blank));
+    scenario_start_node(s, blank);
+    scenario_reconnect(s);
+    for (int round = 0; round < 2; round++) {
+        expect_redirect(s, scenario_begin_put(s, blank, "redirected", "v"));
+        expect_redirect(s, scenario_begin_get(s, blank, "old"));
+        scenario_advance(s, 10 * SCENARIO_ELECTION_MS);
+    }
+}
+
 static void test_all_restarted(struct scenario_run *s)
 {
     uint32_t first = start(s);
@@ -138,6 +158,8 @@ const struct scenario scenarios_of_redirects[] = {
       test_restarted, .nodes = 3 },
     { "redirect-reconnected", "a request that may have had an effect is never redirected",
       test_reconnected, .nodes = 3 },
+    { "redirect-blank", "a blank member that awaits its replacement sends clients to the others",
+      test_blank, .nodes = 3 },
     { "redirect-nowhere", "requests wait while no other member is known to serve",
       test_all_restarted, .nodes = 3 },
     {},

@@ -12,6 +12,7 @@
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
+#include "watch.pb-c.h"
 
 enum {
     NODES = 3,
@@ -631,6 +632,12 @@ static void test_old_members_keep_running(struct scenario_run *s)
     archive_cut(s, true);
     if (!scenario_has_failed(s))
         sim_host_cut_power(late);
+    for (uint32_t i = 0; i < NODES; i++) { /* or the new cluster would fence them */
+        for (uint32_t k = NODES; k < NODES + 2; k++) {
+            scenario_block(s, i, scenario_host(s, k)->index);
+            scenario_block(s, scenario_host(s, k)->index, i);
+        }
+    }
     fail_over(&t);
     write_unarchived(&t);
     wait_until(&t, is_archived, "the new cluster was not archived");
@@ -692,7 +699,141 @@ static void test_unconfirmed(struct scenario_run *s)
     region_free(t.region);
 }
 
+/* ---- clients with the endpoints of both regions ---- */
+
+static bool is_redirected(struct scenario_run *s, struct scenario_op *op, const char *reason)
+{
+    const char *text = scenario_await(s, op)->text;
+    return strstr(text, ETCD_REDIRECT_TEXT) == text && strstr(text, reason);
+}
+
+/* Takes effect when they start again. */
+static void peers_forget(struct scenario_run *s, uint32_t first)
+{
+    for (uint32_t i = first; i < first + NODES; i++)
+        scenario_host(s, i)->flags.standby_members.count = 0;
+}
+
+static bool is_old_region_fenced(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < NODES; i++) {
+        const struct node *node = sim_host_node(scenario_host(s, i));
+        if (!node || !node_is_fenced(node))
+            return false;
+    }
+    return true;
+}
+
+/* Only the old members dial. Their clients are waiting before there is a leader. */
+static void test_restart_without_archive(struct scenario_run *s)
+{
+    struct context t = { .scenario_run = s };
+    members_are_followed(&t);
+    peers_forget(s, NODES);
+    for (uint32_t i = 0; i < NODES && !scenario_has_failed(s); i++)
+        sim_host_cut_power(scenario_host(s, i));
+    fail_over(&t);
+    archive_cut(s, true);
+    for (uint32_t i = 0; i < NODES; i++)
+        scenario_start_node(s, i);
+    scenario_reconnect(s);
+    struct scenario_op *puts[NODES];
+    for (uint32_t i = 0; i < NODES; i++)
+        puts[i] = scenario_begin_put(s, i, "key", "lost");
+    for (uint32_t i = 0; i < NODES; i++)
+        scenario_expect(s, !scenario_await(s, puts[i])->is_ok, "the old region accepted a write");
+    wait_until(&t, is_old_region_fenced, "the old region was not fenced");
+    scenario_reconnect(s);
+    scenario_expect(s, is_redirected(s, scenario_begin_put(s, 0, "key", "lost"), "is fenced"),
+                    "a fenced member did not send its client on");
+    old_region_return(&t);
+    region_free(t.region);
+}
+
+/* Only the new cluster dials, and the old leader may be the member that it does not know. */
+static void test_fence_on_contact(struct scenario_run *s)
+{
+    struct context t = { .scenario_run = s };
+    peers_forget(s, 0);
+    members_are_followed(&t);
+    archive_cut(s, true);
+    regions_partition(s);
+    fail_over(&t);
+    scenario_advance(s, LAG_MS);
+    write_unarchived(&t);
+    scenario_unblock_all(s);
+    scenario_advance(s, LAG_MS);
+    scenario_expect(s, is_old_region_fenced(s), "the old region was not fenced");
+    old_region_return(&t);
+    region_free(t.region);
+}
+
+static void on_watch_response(void *, struct slice)
+{
+}
+
+static struct scenario_op *watch_begin(struct scenario_run *s, uint32_t node)
+{
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    create.key = pb_of_slice(slice_of_text("key"));
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = &create;
+    struct scenario_op *op = scenario_begin(s, node, "/etcdserverpb.Watch/Watch", &request.base);
+    op->call.message = on_watch_response;
+    return op;
+}
+
+static void expect_watch_ended(struct scenario_run *s, const struct scenario_op *watch)
+{
+    scenario_expect(s,
+                    watch->is_done && watch->response.status == GRPC_UNAVAILABLE &&
+                        strstr(watch->response.text, "lost contact"),
+                    "a watch was not sent on: \"%s\"", watch->response.text);
+}
+
+/* Either source is enough for a watch. */
+static void test_standby_sends_on(struct scenario_run *s)
+{
+    struct context t = { .scenario_run = s };
+    members_are_followed(&t);
+    scenario_reconnect(s);
+    scenario_expect(s, is_redirected(s, scenario_begin_put(s, NODES, "key", "v"), "a standby"),
+                    "a put was not sent on");
+    scenario_expect(s, is_redirected(s, scenario_begin_get(s, NODES, "key"), "a standby"),
+                    "a linearizable read was not sent on");
+    s->patience_ms = 2 * TIMEOUT_MS;
+    struct scenario_op *watch = watch_begin(s, NODES);
+    standbys_cut(s, true);
+    scenario_advance(s, LAG_MS);
+    standbys_cut(s, false);
+    scenario_advance(s, LAG_MS);
+    regions_partition(s);
+    scenario_advance(s, LAG_MS);
+    scenario_expect(s, !watch->is_done, "a watch has ended: %s", watch->response.text);
+    standbys_cut(s, true);
+    scenario_advance(s, LAG_MS);
+    expect_watch_ended(s, watch);
+    watch = watch_begin(s, NODES);
+    scenario_advance(s, STEP_MS);
+    expect_watch_ended(s, watch);
+    scenario_expect(s, scenario_get_serializable(s, NODES, "key").count == 1, "a key is missing");
+    scenario_unblock_all(s);
+    wait_until(&t, all_follow_members, "the standbys did not catch up");
+    scenario_advance(s, LAG_MS);
+    watch = watch_begin(s, NODES);
+    scenario_advance(s, LAG_MS);
+    scenario_expect(s, !watch->is_done, "a watch was refused: %s", watch->response.text);
+    region_free(t.region);
+}
+
 const struct scenario scenarios_of_regions[] = {
+    { "old-region-asks", "an old region that restarts without its archive accepts no write",
+      test_restart_without_archive, .nodes = 3, .backup = STREAMING_STANDBYS },
+    { "old-region-is-told", "the new cluster fences the old one on contact", test_fence_on_contact,
+      .nodes = 3, .backup = STREAMING_STANDBYS },
+    { "redirect-standby", "a standby sends clients on, and watchers once it has lost its source",
+      test_standby_sends_on, .nodes = 3, .backup = STREAMING_STANDBYS },
     { "stale-promotion", "a promotion is authorised again once the archive is replayed",
       test_stale_promotion, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "old-region-returns", "the old region follows the new cluster, reusing its data", test_return,

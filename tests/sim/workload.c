@@ -123,7 +123,7 @@ static bool is_refusal(const struct sim_call *call)
     return call->outcome == SIM_NOT_SENT ||
            (call->outcome == SIM_RESPONDED &&
             (strcmp(call->text, "etcdserver: no leader") == 0 ||
-             strcmp(call->text, "there is no connection available") == 0 ||
+             strstr(call->text, "there is no connection available") == call->text ||
              strcmp(call->text, "etcdserver: too many requests") == 0));
 }
 
