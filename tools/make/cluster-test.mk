@@ -79,7 +79,7 @@ jepsen-mutants: have-e2e
 
 ##@ Conformance (docs/internals/testing.md)
 
-SUITES := common cli clients gateway metrics operation compatibility fuzz patroni vitess kubernetes \
+SUITES := common cli clients failover gateway metrics operation compatibility fuzz patroni vitess kubernetes \
 	apiserver recipes programs deployers swap age stores tls h2spec
 .PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
@@ -102,6 +102,9 @@ conformance-cli: peers
 
 conformance-clients:
 	@tests/interop/clients/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
+
+conformance-failover:
+	@$(PYTEST) tests/interop/failover
 
 conformance-recipes:
 	@$(PYTEST) tests/interop/recipes
