@@ -16,8 +16,6 @@ enum {
     GRPC_ARENA_MESSAGES = 4, /* a call's arena can hold this many messages */
     GRPC_ACCEPT_RETRY_MS = 100,
     GRPC_UPLOAD_STALL_MS = 10 * 1000,
-    /* A request of this size is not charged: all pending ones total a few MiB. */
-    GRPC_SMALL_REQUEST_BYTES = 1024,
     /* less does not count as progress, unless it completes a message */
     GRPC_PROGRESS_BYTES = 8 * 1024,
 };
@@ -113,8 +111,10 @@ struct grpc_server {
     struct list uploads; /* ordered by last progress, oldest first */
     struct timer upload_timer;
     struct list reservations;  /* waiting, oldest first */
-    struct list waiting_lanes; /* struct http2_lane with waiting calls, in round-robin order */
-    struct timer memory_timer; /* set while there are any */
+    uint64_t reservation_bytes_max; /* the largest of them, as of the last attempt to grant them */
+    struct list waiting_lanes;      /* struct http2_lane with waiting calls, in round-robin order */
+    struct timer memory_timer;      /* set while there are any */
+    struct grpc_call *oversized;    /* the waiting call that large responses yield to, or NULL */
     uint64_t deadlines_end_us; /* end of this turn's slice for expiring calls; 0: not started */
 
     bool closing;
@@ -181,6 +181,9 @@ void grpc_call_track_upload(struct grpc_call *call);
 
 /* Reserves memory for a unary call's message, whose prefix has just arrived. */
 void grpc_call_reserve_message(struct grpc_call *call);
+
+/* In a narrow session, enlarges the window of a call that has more to send and need not wait. */
+void grpc_call_open_window(struct grpc_call *call);
 
 /* Passes a unary call's complete request to its handler. */
 void grpc_call_dispatch_unary(struct grpc_call *call);

@@ -56,25 +56,32 @@ enum grpc_caller grpc_local_identify(struct grpc_server *server, struct conn *c,
  * GRPC_ANONYMOUS_MESSAGE_BYTES_MAX in another encoding. */
 void grpc_local_refuse_anonymous(struct grpc_local *l);
 
-/* Memory for a large request, which is charged in full before the request is received. Requests
+/* A request of this size is part of its call's own memory, and never waits. */
+constexpr uint32_t GRPC_SMALL_REQUEST_BYTES = 1024;
+
+/* Memory for a larger request, which is charged in full before the request is received. Requests
  * that were admitted piecemeal could use up the budget without any of them being complete. */
 struct grpc_reservation {
     struct conn *conn;
     uint64_t *charged_bytes; /* the owner's charge of BUDGET_REQUEST_BYTES, which it releases */
-    /* Tells the owner to stop or resume receiving. */
-    void (*set_paused)(struct grpc_reservation *r, bool is_paused);
+    /* Ends the wait: the owner resumes receiving, or executes the request if it is complete. */
+    void (*granted)(struct grpc_reservation *r);
     void *owner;
     /* Internal. */
+    struct grpc_server *server;
     uint64_t wanted_bytes;  /* 0: not waiting */
     uint64_t backlog_bytes; /* charged meanwhile */
     struct list link;       /* in server->reservations, while waiting */
 };
 
-/* Reserves memory if the request is larger than HTTP2_INITIAL_WINDOW_BYTES, and pauses the request
- * until that is possible. Meanwhile the owner may buffer that many bytes without charging for them.
- * If too many requests are waiting already, it reserves nothing and does not pause. */
+/* Reserves memory for a request. If it is waiting afterwards, the owner must pause the request. One
+ * that could never be granted reserves nothing and does not wait. */
 void grpc_reservation_begin(struct grpc_reservation *r, struct grpc_server *server,
                             uint64_t request_bytes);
+
+/* Charges for the buffer of a waiting request, with what its client sent before it was paused.
+ * Returns false if over budget. */
+bool grpc_reservation_hold(struct grpc_reservation *r, uint64_t buffer_bytes) MUST_USE;
 
 /* Stops waiting. Safe to call twice, or on a zeroed struct. */
 void grpc_reservation_end(struct grpc_reservation *r);

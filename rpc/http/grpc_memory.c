@@ -4,9 +4,13 @@
  * A response may be sent once its connection's lane has space and its budget has enough left. What
  * is enough depends on the response's class, not on its exact size. Waiting responses of one class
  * are therefore served in order, however their sizes differ, and the large ones stop while there is
- * still memory for the small ones, which in turn leave some for those that cannot wait. */
+ * still memory for the small ones, which in turn leave some for those that cannot wait.
+ *
+ * An oversized response needs more than its class's amount. While one waits, its principal's other
+ * large responses need as much, or they would never let that much become free. */
 #include "base/number.h"
 #include "rpc/http/grpc_internal.h"
+#include "rpc/http/grpc_stall.h"
 #include "rpc/http/http2_internal.h"
 
 /* The parts of an idle principal's share that must be available for a response. */
@@ -25,6 +29,30 @@ bool grpc_call_may_fit(const struct grpc_call *call, uint64_t size)
     return GRPC_PREFIX_BYTES + size + share / SPARE_PARTS <= share;
 }
 
+/* There is no point in building more responses than the client is about to read. */
+static bool lane_has_space(const struct grpc_call *call)
+{
+    const struct http2_stream *s = &call->stream;
+    const struct http2_lane *lane = &s->session->lanes[s->lane];
+    return s->lane == HTTP2_LANE_STREAMS || lane->waiting_bytes + lane->promised_bytes <=
+                                                call->server->options.connection_out_bytes_max;
+}
+
+static bool is_oversized(const struct grpc_call *call)
+{
+    uint64_t share = budget_share_max(grpc_account_of(call), BUDGET_RESPONSE_BYTES);
+    return call->wait.bytes > HTTP2_SMALL_BYTES &&
+           call->wait.bytes + (share / SPARE_PARTS) > share / LARGE_PARTS;
+}
+
+/* Returns the size of the oversized response that the call must not overtake, or 0. */
+static uint64_t oversized_bytes(const struct grpc_call *call)
+{
+    const struct grpc_call *first = call->server->oversized;
+    bool is_ahead = first && grpc_account_of(first)->principal == grpc_account_of(call)->principal;
+    return is_ahead && lane_has_space(first) ? first->wait.bytes : 0;
+}
+
 /* Returns by how much the call's budget falls short of admitting the response. */
 static uint64_t missing_bytes(const struct grpc_call *call, uint64_t bytes)
 {
@@ -40,17 +68,10 @@ static uint64_t missing_bytes(const struct grpc_call *call, uint64_t bytes)
     /* What one principal must leave free has to suffice for another that holds little. */
     uint64_t held = account->principal->held[BUDGET_RESPONSE_BYTES];
     uint64_t needed = max_u64(min_u64(held, share / parts), share / parts / 2);
+    if (parts != SMALL_PARTS)
+        bytes = max_u64(bytes, oversized_bytes(call));
     needed = max_u64(needed, bytes + share / SPARE_PARTS);
     return needed - min_u64(needed, budget_available(account, BUDGET_RESPONSE_BYTES));
-}
-
-/* There is no point in building more responses than the client is about to read. */
-static bool lane_has_space(const struct grpc_call *call)
-{
-    const struct http2_stream *s = &call->stream;
-    const struct http2_lane *lane = &s->session->lanes[s->lane];
-    return s->lane == HTTP2_LANE_STREAMS || lane->waiting_bytes + lane->promised_bytes <=
-                                                call->server->options.connection_out_bytes_max;
 }
 
 /* ---- the queues ---- */
@@ -91,6 +112,8 @@ static void dequeue(struct grpc_call *call)
     list_remove(&call->wait.link);
     if (--lane->call_count == 0)
         list_remove(&lane->link);
+    if (call->server->oversized == call)
+        call->server->oversized = nullptr;
     call->wait.bytes = 0;
 }
 
@@ -132,8 +155,13 @@ static bool grant(struct grpc_call *call, struct list *granted)
 {
     uint64_t bytes = call->wait.bytes;
     bool can_fit = grpc_call_may_fit(call, bytes - GRPC_PREFIX_BYTES);
-    if (can_fit && (!lane_has_space(call) || missing_bytes(call, bytes) > 0))
+    if (can_fit && !lane_has_space(call))
         return false;
+    if (can_fit && missing_bytes(call, bytes) > 0) {
+        if (!call->server->oversized && is_oversized(call))
+            call->server->oversized = call;
+        return false;
+    }
     dequeue(call);
     /* The response is built again, and may have grown a little. */
     uint64_t available = budget_available(grpc_account_of(call), BUDGET_RESPONSE_BYTES);
@@ -229,6 +257,12 @@ static uint64_t band_reclaim(struct grpc_server *server, uint64_t held_max, uint
             freed += conn_reclaim(server, c, wanted - freed);
     }
     return freed;
+}
+
+void grpc_call_allow_stall(struct grpc_call *call)
+{
+    if (call->stream.session->ng)
+        http2_stream_allow_stall(&call->stream);
 }
 
 void grpc_server_on_memory_time(void *owner)

@@ -429,16 +429,25 @@ static bool in_charge(struct grpc_call *call, uint64_t bytes)
     return false;
 }
 
+/* Rejects the call and returns false if its buffer cannot have this capacity. */
+static bool in_admits(struct grpc_call *call, size_t capacity)
+{
+    if (capacity <= GRPC_SMALL_REQUEST_BYTES && !budget_is_anonymous(grpc_account_of(call)))
+        return true;
+    if (!grpc_reservation_is_waiting(&call->reservation))
+        return in_charge(call, capacity);
+    if (grpc_reservation_hold(&call->reservation, capacity))
+        return true;
+    grpc_call_refuse_over_budget(call);
+    return false;
+}
+
 /* The charge grows with the bytes received, never with the declared size alone (I9). Each step
  * copies the buffer, so it takes few of them, and only one if the message has a reservation. */
 static bool in_append(struct grpc_call *call, struct slice bytes, size_t message_bytes)
 {
     struct grpc_in *in = &call->in;
     size_t need = in->size + bytes.size;
-    /* Flow control keeps a waiting call within the window, which is charged already. */
-    if (grpc_reservation_is_waiting(&call->reservation))
-        message_bytes = call->reservation.backlog_bytes;
-    bool is_charged = grpc_reservation_is_waiting(&call->reservation) && need <= message_bytes;
     if (need > in->capacity) {
         size_t capacity = in->capacity * 2 > IN_BYTES_MIN ? in->capacity * 2 : IN_BYTES_MIN;
         if (need >= IN_SHORT_BYTES && capacity < IN_LONG_BYTES)
@@ -447,7 +456,7 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
             capacity = message_bytes;
         if (capacity < need)
             capacity = need;
-        if (!is_charged && !in_charge(call, capacity))
+        if (!in_admits(call, capacity))
             return false;
         uint8_t *data = realloc(in->data, capacity);
         if (!data) {
@@ -620,6 +629,8 @@ static void on_data(struct http2_stream *s, struct slice bytes)
         if (!on_message_bytes(call, &bytes))
             return;
     }
+    if (s->session->is_narrow)
+        grpc_call_open_window(call);
     if (list_is_empty(&call->link))
         list_push_back(&call->server->in_batch, &call->link);
 }

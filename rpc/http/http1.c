@@ -197,9 +197,13 @@ static void abort_request(struct http_request *request, enum conn_end why)
     conn_fail(request->conn, why);
 }
 
-/* The body waits in the connection's backlog, and then in the kernel. */
+/* The body waits in the connection's backlog, and then in the kernel. The pause does not count as a
+ * stall. */
 static void set_paused(struct http_request *request, bool is_paused)
 {
+    struct http1 *h = http1_of_request(request);
+    h->since_ms = conn_now_ms(h->conn);
+    conn_wake_by(h->conn, h->since_ms + HTTP_STALL_MS);
     if (is_paused)
         conn_suspend_input(request->conn);
     else
@@ -385,7 +389,7 @@ uint64_t http1_time(struct http1 *h, uint64_t now_ms)
     if (h->http.request_ended && h->conn->suspended)
         return pipeline_time(h, now_ms);
     bool receives = h->http.head.size > 0 && !h->http.request_ended;
-    if (h->http.status != 0 || h->http.request_ended || h->websocket)
+    if (h->http.status != 0 || h->http.request_ended || h->websocket || h->conn->suspended)
         return UINT64_MAX;
     uint64_t end_ms = h->since_ms + (receives ? HTTP_STALL_MS : HTTP1_IDLE_MS);
     if (now_ms < end_ms)

@@ -33,6 +33,10 @@
 enum {
     HTTP2_WINDOW_BYTES = 1 << 20, /* per connection, and for a stream that has been resumed */
     HTTP2_INITIAL_WINDOW_BYTES = 128 * 1024, /* per stream: all that a paused one may receive */
+    HTTP2_NARROW_WINDOW_BYTES = 1024 + 5,    /* the same in a narrow session: a small message */
+    HTTP2_WIDE_SESSIONS = 16,      /* with this many wide ones, a new session begins narrow */
+    HTTP2_NARROW_MS = 1000,        /* sessions stay narrow this long after a shortage */
+    HTTP2_ALLOWED_STALLS_MAX = 16, /* each keeps a full socket buffer, which no budget covers */
     HTTP2_HEADER_BYTES_MAX = 16 * 1024,
     /* A header list this long closes the connection. It is no accident: a few bytes of HPACK table
      * references can expand to megabytes. */
@@ -91,6 +95,7 @@ struct http2_stream {
     bool is_paused;  /* by http2_stream_set_paused */
     bool is_dropped; /* being reset, and further input is ignored */
     bool is_evicted; /* its output has been discarded too */
+    bool may_stall;  /* while it is open, the client may stop reading from the connection */
     enum http2_lane_id lane;
     uint8_t status;
     uint32_t missing_bytes;  /* of a message that is being queued in parts */
@@ -154,7 +159,11 @@ struct http2_env {
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
     struct http2_pool *pool;
-    uint64_t drains; /* times a lane of large responses dropped back to waiting_bytes_max */
+    uint64_t drains;  /* times a lane of large responses dropped back to waiting_bytes_max */
+    struct list wide; /* sessions that are not narrow */
+    uint32_t wide_count;
+    uint32_t allowed_stalls;  /* sessions with has_allowed_stall */
+    uint64_t narrow_until_ms; /* no session is widened before */
 };
 
 struct http2 {
@@ -166,6 +175,7 @@ struct http2 {
     struct http2_resets resets;
     struct http2_memory memory;
     uint64_t memory_charged_bytes;
+    struct list wide_link; /* env->wide, unless is_narrow */
     struct list streams;
     struct list ready_requests;   /* struct http2_request whose response may advance */
     struct http2_stream *current; /* lookup cache: the stream of the last frame */
@@ -183,6 +193,8 @@ struct http2 {
     bool settings_seen;    /* the client's first SETTINGS frame has arrived */
     bool trailers_indexed; /* see http2_send.c */
     bool closing;          /* the final GOAWAY is queued */
+    bool has_allowed_stall; /* a stream may have may_stall set */
+    bool is_narrow;         /* its initial window is HTTP2_NARROW_WINDOW_BYTES */
     struct http2_lane lanes[HTTP2_LANE_COUNT];
 };
 
@@ -209,6 +221,16 @@ static inline bool http2_is_congested(const struct http2 *h)
 
 /* Estimates the memory queued for the socket. */
 uint64_t http2_unsent_bytes(const struct http2 *h);
+
+/* ---- the initial window (http2_window.c) ---- */
+
+/* Narrows every session until http2_env_end_shortage, so that clients keep the requests for which
+ * the server has no memory. Each client may still send what its connection's window allows. */
+void http2_env_begin_shortage(struct http2_env *env);
+void http2_env_end_shortage(struct http2_env *env, uint64_t now_ms);
+
+/* Lets the client send large requests without waiting for credit, unless memory is short. */
+void http2_widen(struct http2 *h);
 
 /* ---- streams ---- */
 
@@ -256,6 +278,10 @@ void http2_stream_done(struct http2_stream *s);
 /* Stops or resumes granting flow control credit for the request. Resuming also enlarges its
  * window. */
 void http2_stream_set_paused(struct http2_stream *s, bool is_paused);
+
+/* Exempts the connection from write_stall_ms until the stream is closed or reset, unless too many
+ * are exempt already. */
+void http2_stream_allow_stall(struct http2_stream *s);
 
 const char *http2_nghttp2_version(void);
 

@@ -17,6 +17,11 @@ int http2_stream_reset(struct http2_stream *s, uint32_t error_code);
 /* Submits the headers of a response that has no trailers. Returns false if out of memory. */
 bool http2_stream_respond(struct http2_stream *s, const nghttp2_nv *fields, size_t count);
 
+/* Returns the initial window for a new session's first SETTINGS frame. http2_window_close must be
+ * called before the session is freed. */
+uint32_t http2_window_open(struct http2 *h);
+void http2_window_close(struct http2 *h);
+
 /* Registers nghttp2's callbacks for sending. */
 void http2_send_register(nghttp2_session_callbacks *callbacks);
 

@@ -173,11 +173,25 @@ static bool call_begin(struct http_request *h)
     return true;
 }
 
+/* Returns false if the text's buffer is over budget. */
+static bool text_charge(struct http_request *h)
+{
+    struct gateway_call *g = h->data;
+    if (g->text.capacity <= g->text_reserved_bytes ||
+        (g->text.size <= HTTP2_NARROW_WINDOW_BYTES && !g->is_anonymous))
+        return true;
+    if (grpc_reservation_is_waiting(&g->reservation))
+        return grpc_reservation_hold(&g->reservation, g->text.capacity);
+    if (!grpc_local_reserve(g->gateway->grpc, h->conn, g->text.capacity - g->text_reserved_bytes))
+        return false;
+    g->text_reserved_bytes = g->text.capacity;
+    return true;
+}
+
 /* Appends to the request body. Returns false if the request was rejected. */
 static bool text_add(struct http_request *h, struct slice bytes)
 {
     struct gateway_call *g = h->data;
-    struct grpc_server *grpc = g->gateway->grpc;
     size_t size = g->text.size + bytes.size;
     uint32_t message_max = g->gateway->message_bytes_max;
     if (size > g->text.size_max) {
@@ -194,38 +208,12 @@ static bool text_add(struct http_request *h, struct slice bytes)
             grpc_local_refuse_anonymous(&g->call);
         return false;
     }
-    bool fits = buffer_add(&g->text, bytes);
-    bool is_charged =
-        g->text.capacity <= g->text_reserved_bytes ||
-        (grpc_reservation_is_waiting(&g->reservation) && size <= HTTP2_INITIAL_WINDOW_BYTES);
-    size_t grown_bytes = is_charged ? 0 : g->text.capacity - g->text_reserved_bytes;
-    if (!fits || (grown_bytes > 0 && !grpc_local_reserve(grpc, h->conn, grown_bytes))) {
+    if (!buffer_add(&g->text, bytes) || !text_charge(h)) {
         text_clear(h);
         refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of_text("etcdserver: too many requests"));
         return false;
     }
-    g->text_reserved_bytes += grown_bytes;
     return true;
-}
-
-static void text_set_paused(struct grpc_reservation *r, bool is_paused)
-{
-    http_set_paused(r->owner, is_paused);
-}
-
-/* A body of unknown length cannot wait for memory, and is charged as it arrives. */
-static void text_reserve(struct http_request *h)
-{
-    struct gateway_call *g = h->data;
-    struct slice length = http_header(h, "content-length");
-    uint64_t bytes = length.data ? strtoull((const char *)length.data, NULL, 10) : 0;
-    if (g->is_anonymous || h->is_websocket || bytes > g->text.size_max)
-        return;
-    g->reservation = (struct grpc_reservation){ .conn = h->conn,
-                                                .charged_bytes = &g->text_reserved_bytes,
-                                                .set_paused = text_set_paused,
-                                                .owner = h };
-    grpc_reservation_begin(&g->reservation, g->gateway->grpc, bytes);
 }
 
 /* Converts the JSON to a packed message, which the caller frees. On failure, returns false and sets
@@ -262,18 +250,45 @@ static void unary_on_end(struct http_request *h)
     uint8_t *wire;
     size_t size;
     char error[JSON_ERROR_BYTES];
-    if (has_started(h))
+    if (has_started(h) || grpc_reservation_is_waiting(&g->reservation))
         return;
     if (!message_from_json(g, &wire, &size, error)) {
         refuse(h, GRPC_INVALID_ARGUMENT, slice_of_text(error));
     } else if (call_begin(h)) {
-        if (g->text.size > HTTP2_INITIAL_WINDOW_BYTES)
+        if (g->text.size > GRPC_SMALL_REQUEST_BYTES)
             grpc_local_transfer(&g->call, &g->text_reserved_bytes);
         text_clear(h);
         grpc_local_send(&g->call, slice_of(wire, size));
         grpc_local_half_close(&g->call);
     }
     free(wire);
+}
+
+static void text_on_granted(struct grpc_reservation *r)
+{
+    struct http_request *h = r->owner;
+    http_set_paused(h, false);
+    if (h->request_ended)
+        unary_on_end(h);
+}
+
+/* A body of unknown length cannot wait for memory, and is charged as it arrives. */
+static void text_reserve(struct http_request *h)
+{
+    struct gateway_call *g = h->data;
+    struct slice length = http_header(h, "content-length");
+    uint64_t bytes = length.data ? strtoull((const char *)length.data, NULL, 10) : 0;
+    if (g->is_anonymous || h->is_websocket || bytes <= GRPC_SMALL_REQUEST_BYTES ||
+        bytes > g->text.size_max)
+        return;
+    g->reservation = (struct grpc_reservation){ .conn = h->conn,
+                                                .charged_bytes = &g->text_reserved_bytes,
+                                                .granted = text_on_granted,
+                                                .owner = h };
+    grpc_reservation_begin(&g->reservation, g->gateway->grpc, bytes);
+    bool waits = grpc_reservation_is_waiting(&g->reservation);
+    if (waits || bytes > HTTP2_INITIAL_WINDOW_BYTES)
+        http_set_paused(h, waits);
 }
 
 /* Half-closes the stream. Malformed input does this too, as in etcd. */

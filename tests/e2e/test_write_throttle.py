@@ -43,8 +43,7 @@ def park(node, user, name, lease, count):
 def test_the_cleanups_of_cancelled_locks_are_paced(members):
     """With three members, the cleanups are forwarded to the leader."""
     watched_keys = f"--max-watches={1 << 20}"  # also raises the limit on their total size
-    request_memory = f"--max-request-memory-bytes={512 * MB}"  # the waiting calls hold 90 MB, all on one connection
-    with Cluster(members, [*LONG_TIMEOUT, request_memory, watched_keys]) as cluster:
+    with Cluster(members, [*LONG_TIMEOUT, REQUEST_MEMORY, watched_keys]) as cluster:
         cluster.start()
         node = follower_of(cluster) if members > 1 else cluster.nodes[0]
         with User(node.endpoint) as user:

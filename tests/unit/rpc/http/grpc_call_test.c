@@ -577,6 +577,18 @@ Test(grpc_call_bounds, small_pending_requests_keep_their_memory)
     cr_assert_eq(teardown_counters().calls_refused, 1);
 }
 
+Test(grpc_call_bounds, a_request_that_arrives_in_one_piece_is_charged_too)
+{
+    struct grpc_options o = grpc_fixture_options();
+    o.request_bytes_max = 1000;
+    setup_with(&o);
+    static uint8_t bytes[GRPC_PREFIX_BYTES + 1100];
+    size_t size = h2_message(bytes, 0, slice_of(bytes + GRPC_PREFIX_BYTES, 1100));
+    cr_assert_eq(call_path("/test.Echo/Hold", slice_of(bytes, size))->grpc_status,
+                 GRPC_RESOURCE_EXHAUSTED);
+    cr_assert_eq(teardown_counters().calls_refused, 1);
+}
+
 /* Only one of these fits. The others wait, with no more than their initial windows received. */
 Test(grpc_call_bounds, large_requests_wait_for_memory)
 {
@@ -600,6 +612,35 @@ Test(grpc_call_bounds, large_requests_wait_for_memory)
     struct grpc_counters counters = teardown_counters();
     cr_assert_gt(counters.calls_delayed, 0);
     cr_assert_eq(counters.calls_refused, 0);
+}
+
+/* Their initial windows add up to more than the backlog can hold. */
+Test(grpc_call_bounds, any_number_of_requests_wait_for_memory)
+{
+    constexpr size_t BYTES = 130'000;
+    constexpr size_t COUNT = 520;
+    constexpr size_t HELD = 6; /* more than fit */
+    struct grpc_options o = grpc_fixture_options();
+    o.request_bytes_max = 2 << 20;
+    o.stream_count_max = 2 * COUNT;
+    setup_with(&o);
+    static uint8_t bytes[GRPC_PREFIX_BYTES + BYTES];
+    struct slice message =
+        slice_of(bytes, h2_message(bytes, 0, slice_of(bytes + GRPC_PREFIX_BYTES, BYTES)));
+    int32_t ids[COUNT];
+    cr_assert(h2_client_wait_settings(client));
+    for (size_t i = 0; i < COUNT; i++) {
+        struct h2_request q = { .path = i < HELD ? "/test.Echo/Hold" : "/test.Echo/Unary" };
+        ids[i] = h2_client_call(client, &q, message, true);
+    }
+    cr_assert_eq(call_path("/test.Echo/Unary", message_of("x"))->grpc_status, GRPC_OK);
+    for (size_t i = 0; i < HELD; i++)
+        cr_assert(h2_client_reset(client, ids[i], NGHTTP2_CANCEL));
+    for (size_t i = HELD; i < COUNT; i++) {
+        cr_assert_eq(h2_client_wait(client, ids[i])->grpc_status, GRPC_OK, "call %zu", i);
+        h2_client_forget(client, ids[i]);
+    }
+    cr_assert_gt(teardown_counters().calls_delayed, COUNT - HELD);
 }
 
 /* All pending responses share one limit. A response that fits is still sent. */

@@ -1,22 +1,26 @@
-/* Responses that wait for memory (L3), with hand-written frames and a clock that the test moves. */
+/* Responses and requests that wait for memory (L3), with hand-written frames and a clock that the
+ * test moves. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "rpc/http/grpc_internal.h"
+#include "rpc/http/grpc_stall.h"
 #include "tests/support/fake_net.h"
 
 constexpr uint32_t LIMIT_BYTES = 8 << 20;
 constexpr uint32_t LANE_BYTES = 1 << 20;
 constexpr uint32_t LARGE_BYTES = 300'000;
 constexpr uint32_t SMALL_BYTES = 20'000;
+constexpr uint32_t REQUESTS_BYTES = 1 << 20;
+constexpr uint32_t UPLOAD_BYTES = 50'000;
 constexpr uint32_t STALL_MS = 30'000;
 constexpr uint32_t WIDE = 1 << 30;
 constexpr size_t CALLS_MAX = 64; /* per client */
 constexpr size_t CROWD = 12;     /* clients that fill the memory between them */
 
 /* The last letter of a method's path. */
-enum kind : char { READ = 'R', STREAM = 'S', WRITE = 'W' };
+enum kind : char { DOWNLOAD = 'D', READ = 'R', STREAM = 'S', WRITE = 'W' };
 
 struct reply {
     size_t bytes;
@@ -26,6 +30,7 @@ struct reply {
 
 struct client {
     int fd;
+    uint32_t window_bytes; /* the server's initial window */
     size_t count;
     struct reply replies[CALLS_MAX];
 };
@@ -68,6 +73,12 @@ static void on_stream(void *owner, struct grpc_call *call, struct slice message)
     on_write(owner, call, message);
 }
 
+static void on_download(void *owner, struct grpc_call *call, struct slice message)
+{
+    grpc_call_allow_stall(call);
+    on_stream(owner, call, message);
+}
+
 /* ---- the clients ---- */
 
 static void frames_read(struct client *c)
@@ -78,6 +89,10 @@ static void frames_read(struct client *c)
         struct reply *r = &c->replies[get_be32(frame + 5) / 2];
         if (frame[3] == NGHTTP2_RST_STREAM && r->reset_code == 0)
             r->reset_code = get_be32(frame + 9);
+        for (size_t i = 9; frame[3] == NGHTTP2_SETTINGS && i < 9 + (get_be32(frame) >> 8); i += 6) {
+            if (frame[i + 1] == NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE)
+                c->window_bytes = get_be32(frame + i + 2);
+        }
         r->bytes += frame[3] == NGHTTP2_DATA ? get_be32(frame) >> 8 : 0;
         r->has_ended |= frame[3] == NGHTTP2_HEADERS && (frame[4] & NGHTTP2_FLAG_END_STREAM);
     }
@@ -139,18 +154,55 @@ static struct client *client_open(void)
     return c;
 }
 
-static struct reply *call(struct client *c, enum kind kind, uint32_t size)
+static size_t headers_send(struct client *c, enum kind kind)
 {
     /* HPACK for POST, http, the path and the content type. */
     char fields[] = "\x83\x86\x04\x04/t/?\x0f\x10\020application/grpc";
-    uint8_t message[9] = { 0, 0, 0, 0, 4 };
-    size_t id = (2 * c->count) + 1;
+    size_t id = (2 * c->count++) + 1;
     *strchr(fields, '?') = (char)kind;
-    put_be32(message + 5, size);
     frame_send(c, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, id, slice_of_text(fields));
+    return id;
+}
+
+static struct reply *call(struct client *c, enum kind kind, uint32_t size)
+{
+    uint8_t message[9] = { 0, 0, 0, 0, 4 };
+    size_t id = headers_send(c, kind);
+    put_be32(message + 5, size);
     frame_send(c, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, id, slice_of(message, sizeof message));
     turns(4);
-    return &c->replies[c->count++];
+    return &c->replies[id / 2];
+}
+
+/* Announces a request of this size, and returns its stream. */
+static size_t upload_begin(struct client *c, uint32_t size)
+{
+    uint8_t prefix[GRPC_PREFIX_BYTES];
+    size_t id = headers_send(c, WRITE);
+    grpc_prefix_put(prefix, size);
+    frame_send(c, NGHTTP2_DATA, 0, id, slice_of(prefix, sizeof prefix));
+    turns(4);
+    return id;
+}
+
+/* Sends the message in fragments, and returns whether it is answered. */
+static bool upload_end(struct client *c, size_t id, uint32_t size)
+{
+    static const uint8_t zeros[50];
+    for (size_t sent = 0; sent < size; sent += sizeof zeros)
+        frame_send(c, NGHTTP2_DATA, 0, id, slice_of(zeros, sizeof zeros));
+    frame_send(c, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, id, slice_of(zeros, 0));
+    number_send(c, NGHTTP2_WINDOW_UPDATE, id, WIDE);
+    turns(8);
+    return c->replies[id / 2].has_ended && c->replies[id / 2].bytes > 0;
+}
+
+/* Stands for other requests that hold the rest. */
+static void requests_limit(uint64_t bytes)
+{
+    budget_set_limit(grpc_server_budget(server), BUDGET_REQUEST_BYTES,
+                     (struct budget_limit){ .max = bytes });
+    turns(4);
 }
 
 /* Returns whether the client gets the whole response without any time passing. */
@@ -175,6 +227,7 @@ static void crowd_open(enum kind kind)
 static void setup(void)
 {
     static const struct grpc_method methods[] = {
+        { .path = "/t/D", .on_message = on_download },
         { .path = "/t/R", .on_message = on_read },
         { .path = "/t/S", .on_message = on_stream },
         { .path = "/t/W", .on_message = on_write },
@@ -187,9 +240,9 @@ static void setup(void)
         .connection_count_max = 100,
         .stream_count_max = CALLS_MAX,
         .call_count_max = 1000,
-        .message_bytes_max = 1024,
+        .message_bytes_max = UPLOAD_BYTES,
         .header_bytes_max = 1 << 20,
-        .request_bytes_max = 1 << 20,
+        .request_bytes_max = REQUESTS_BYTES,
         .response_bytes_max = LIMIT_BYTES,
         .connection_out_bytes_max = LANE_BYTES,
         .write_stall_ms = STALL_MS,
@@ -329,4 +382,114 @@ Test(grpc_memory, a_response_that_can_never_fit_does_not_wait)
 {
     cr_assert(call(client_open(), READ, LIMIT_BYTES)->has_ended);
     cr_assert_eq(counters->responses_refused, 1);
+}
+
+Test(grpc_memory, large_responses_do_not_starve_an_oversized_one)
+{
+    struct client *c = client_open();
+    call(c, READ, 3 * LARGE_BYTES);
+    call(client_open(), STREAM, LIMIT_BYTES / 4);
+    struct client *waiting = client_open();
+    cr_assert_not(is_served(waiting, READ, LIMIT_BYTES / 2));
+    cr_assert(is_served(client_open(), READ, SMALL_BYTES));
+    struct client *later = client_open();
+    cr_assert_not(is_served(later, READ, LARGE_BYTES));
+    window_set(c, WIDE);
+    turns(400);
+    cr_assert_eq(waiting->replies[0].bytes, GRPC_PREFIX_BYTES + (LIMIT_BYTES / 2));
+    cr_assert_eq(later->replies[0].bytes, GRPC_PREFIX_BYTES + LARGE_BYTES);
+}
+
+Test(grpc_memory, only_a_download_may_leave_its_socket_full)
+{
+    struct client *stopped = client_open();
+    struct client *other = client_open();
+    const struct reply *download = call(stopped, DOWNLOAD, LANE_BYTES);
+    call(other, STREAM, LANE_BYTES);
+    net.holds_sends = true;
+    window_set(stopped, WIDE);
+    window_set(other, WIDE);
+    advance(5 * STALL_MS);
+    cr_assert_eq(counters->connections.stalled, 1);
+    net.holds_sends = false;
+    turns(100);
+    cr_assert_eq(download->bytes, GRPC_PREFIX_BYTES + LANE_BYTES);
+
+    net.holds_sends = true;
+    is_served(stopped, STREAM, LANE_BYTES);
+    advance(2 * STALL_MS);
+    cr_assert_eq(counters->connections.stalled, 2, "the exemption ends with the download");
+}
+
+/* ---- requests ---- */
+
+Test(grpc_memory, a_request_waits_for_any_time)
+{
+    struct client *c = client_open();
+    requests_limit(0);
+    size_t id = upload_begin(c, UPLOAD_BYTES);
+    advance(3 * GRPC_UPLOAD_STALL_MS);
+    requests_limit(REQUESTS_BYTES);
+    advance(GRPC_UPLOAD_STALL_MS / 2);
+    cr_assert(upload_end(c, id, UPLOAD_BYTES));
+}
+
+Test(grpc_memory, a_granted_request_times_out_if_it_is_never_sent)
+{
+    requests_limit(0);
+    upload_begin(client_open(), UPLOAD_BYTES);
+    requests_limit(REQUESTS_BYTES);
+    advance(GRPC_UPLOAD_STALL_MS + 50);
+    cr_assert_eq(counters->calls_stalled, 1);
+}
+
+Test(grpc_memory, a_small_request_needs_no_memory_even_in_fragments)
+{
+    struct client *c = client_open();
+    requests_limit(0);
+    cr_assert(upload_end(c, upload_begin(c, 1000), 1000));
+}
+
+Test(grpc_memory, a_request_overtakes_no_larger_one)
+{
+    struct client *c = client_open();
+    requests_limit(REQUESTS_BYTES / 8 * 3);
+    cr_assert(upload_end(c, upload_begin(c, 2000), 2000));
+    size_t large = upload_begin(c, UPLOAD_BYTES);
+    struct client *holder = client_open();
+    requests_limit(REQUESTS_BYTES / 2);
+    cr_assert_gt(grpc_server_usage(server).request_bytes, UPLOAD_BYTES);
+    upload_begin(holder, UPLOAD_BYTES);
+    struct client *later = client_open();
+    cr_assert_not(upload_end(later, upload_begin(later, 2000), 2000));
+    cr_assert(upload_end(c, large, UPLOAD_BYTES));
+    cr_assert(later->replies[0].has_ended);
+    cr_assert_eq(counters->calls_refused, 0);
+}
+
+Test(grpc_memory, a_shortage_narrows_every_window_until_a_large_request_needs_it)
+{
+    struct client *idle = client_open();
+    struct client *c = client_open();
+    requests_limit(0);
+    cr_assert_eq(idle->window_bytes, HTTP2_INITIAL_WINDOW_BYTES);
+    size_t id = upload_begin(c, UPLOAD_BYTES);
+    struct client *late = client_open();
+    requests_limit(REQUESTS_BYTES);
+    cr_assert(upload_end(c, id, UPLOAD_BYTES));
+    cr_assert_eq(c->window_bytes, HTTP2_NARROW_WINDOW_BYTES);
+    advance(HTTP2_NARROW_MS);
+    upload_begin(c, UPLOAD_BYTES);
+    cr_assert_eq(c->window_bytes, HTTP2_INITIAL_WINDOW_BYTES);
+    cr_assert_eq(idle->window_bytes, HTTP2_NARROW_WINDOW_BYTES);
+    cr_assert_eq(late->window_bytes, HTTP2_NARROW_WINDOW_BYTES);
+}
+
+Test(grpc_memory, only_a_few_sessions_begin_with_a_wide_window)
+{
+    for (size_t i = 0; i <= HTTP2_WIDE_SESSIONS; i++)
+        client_open();
+    turns(4);
+    cr_assert_eq(clients[HTTP2_WIDE_SESSIONS - 1].window_bytes, HTTP2_INITIAL_WINDOW_BYTES);
+    cr_assert_eq(clients[HTTP2_WIDE_SESSIONS].window_bytes, HTTP2_NARROW_WINDOW_BYTES);
 }

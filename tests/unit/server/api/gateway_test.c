@@ -113,6 +113,7 @@ static const struct api_method json_methods[] = {
 /* ---- the client ---- */
 
 static struct gateway gateway;
+static uint64_t request_bytes_max = 1 << 15;
 
 static void on_request(struct http_request *h)
 {
@@ -133,7 +134,7 @@ static int client_open(void)
         .message_bytes_max = 1 << 12,
         .call_count_max = 100000,
         .header_bytes_max = 64 << 20,
-        .request_bytes_max = 1 << 15,
+        .request_bytes_max = request_bytes_max,
         .response_bytes_max = 1 << 24,
         .connection_out_bytes_max = 1 << 16,
         .write_stall_ms = 5000,
@@ -274,6 +275,30 @@ Test(gateway, a_waiting_request_stays_charged_for_its_memory)
     turns();
     expect(fd, 503, "{\"code\":14,\"message\":\"etcdserver: request timed out\"}");
     cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
+    client_close(fd);
+}
+
+Test(gateway, a_request_waits_for_memory_unless_it_is_small)
+{
+    request_bytes_max = 1 << 20;
+    int fd = client_open();
+    struct budget *budget = grpc_server_budget(server);
+    budget_set_limit(budget, BUDGET_REQUEST_BYTES, (struct budget_limit){});
+    post(fd, "/v3/range", "", "{\"key\":\"YQ==\"}");
+    cr_assert_gt(net.streams[fd].out_size, 0);
+    net.streams[fd].out_size = 0;
+    char body[3000];
+    snprintf(body, sizeof body, "{\"key\":\"YQ==\"%2000s}", "");
+    post(fd, "/v3/hold", "", body);
+    fake_net_advance(&net, 3 * HTTP_STALL_MS);
+    turns();
+    cr_assert(net.streams[fd].open && !held);
+    budget_set_limit(budget, BUDGET_REQUEST_BYTES, (struct budget_limit){ .max = 1 << 20 });
+    turns();
+    fake_net_advance(&net, 1);
+    turns();
+    cr_assert(held);
+    cr_assert_eq(grpc_server_counters(server)->calls_refused, 0);
     client_close(fd);
 }
 
