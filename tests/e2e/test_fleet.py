@@ -9,13 +9,14 @@ import contextlib
 import dataclasses
 import os
 import random
+import shutil
 import time
 
 import grpc
 import pytest
 
 from harness import etcdrpc as pb
-from harness.cluster import WAIT_S, Cluster, Etcd, NewEtcd, Node, leader_of
+from harness.cluster import WAIT_S, Cluster, Etcd, NewEtcd, Node, etcdctl, leader_of, status, wait_until
 from harness.http2 import AttackScenario, fields
 from harness.locks import LOCK, lock_request
 from harness.metrics import MB, anon_bytes, metric, skip_if_sanitized
@@ -39,6 +40,7 @@ class Plan:
     requests: int  # per worker
     is_compressible: bool
     restarts: bool
+    replaces: bool  # the member that restarts is removed first, and joins again without data
 
     @classmethod
     def draw(cls, seed):
@@ -46,7 +48,29 @@ class Plan:
         members = rng.choice([1, 3]) if MINUTES else 1
         return cls(seed, memory_bytes=rng.choice([512, 1024, 2048] if MINUTES else [512]) * MB, members=members,
                    clients=rng.randint(20, 300) if MINUTES else 40, workers=rng.choice([1, 4, 16]) if MINUTES else 4,
-                   requests=3, is_compressible=rng.random() < 0.5, restarts=members > 1)
+                   requests=3, is_compressible=rng.random() < 0.5, restarts=members > 1,
+                   replaces=members > 1 and rng.random() < 0.5)
+
+
+def attempts():
+    """Like etcd's clients, ours try again for as long as a member needs to catch up."""
+    end = time.monotonic() + CALL["timeout"]
+    while (now := time.monotonic()) < end:
+        yield now
+
+
+def replace(cluster, node, member_id):
+    """Uses etcd's procedure, which both servers support. A change may take effect although its request fails."""
+    others = ",".join(n.endpoint for n in cluster.nodes if n is not node)
+
+    def change(is_member, *words):
+        etcdctl(others, "member", *words, check=False)
+        listed = etcdctl(others, "member", "list", check=False)
+        return listed.returncode == 0 and (f" {node.peer_url},".encode() in listed.stdout) == is_member
+    wait_until(lambda: change(False, "remove", f"{member_id:x}"), "the member was not removed")
+    shutil.rmtree(node.data_dir)
+    wait_until(lambda: change(True, "add", node.name, "--peer-urls", node.peer_url), "the member was not added")
+    node.flags = [*node.flags, "--initial-cluster-state=existing"]
 
 
 class Fleet:
@@ -62,15 +86,14 @@ class Fleet:
     def note(self, what, error, began):
         """Lock reports the failure of a nested call as UNKNOWN."""
         code = error.code().name
-        if error.details() == "there is no connection available":  # etcd's Go client tries its next endpoint
+        if error.details().startswith("there is no connection available"):  # etcd's Go client tries its next endpoint
             return
         if began >= self.restarting_until or code not in ("UNAVAILABLE", "UNKNOWN"):
             self.errors[what, code, error.details().split(":")[-1].strip()] += 1
 
     async def until_done(self, method, request):
         """For requests that the fleet depends on."""
-        for _ in range(100):
-            began = time.monotonic()
+        for began in attempts():
             try:
                 return await method(request, **CALL)
             except grpc.RpcError as error:
@@ -78,10 +101,15 @@ class Fleet:
                 await asyncio.sleep(0.1)
         raise AssertionError(f"{type(request).__name__} keeps failing: {self.errors}")
 
-    async def restart(self):
+    def restart(self):
         node = random.Random(self.plan.seed).choice(self.cluster.nodes)
+        member_id = status(node)["header"]["member_id"]
         self.restarting_until = float("inf")
-        await asyncio.to_thread(lambda: (node.stop(), node.start().wait_ready(), leader_of(self.cluster)))
+        node.stop()
+        if self.plan.replaces:
+            replace(self.cluster, node, member_id)
+        node.start().wait_ready()
+        leader_of(self.cluster)
         self.restarting_until = time.monotonic()
 
     async def measure(self):
@@ -98,7 +126,8 @@ class Fleet:
         measuring = asyncio.create_task(self.measure())
         watches = [asyncio.create_task(c.watch(is_idle)) for c in clients]
         sessions = [asyncio.create_task(c.session(is_idle)) for c in clients]
-        await asyncio.gather(clients[0].write_jobs(), *([self.restart()] if self.plan.restarts else []),
+        restart = [asyncio.to_thread(self.restart)] if self.plan.restarts else []
+        await asyncio.gather(clients[0].write_jobs(), *restart,
                              *(c.work(w) for c in clients for w in range(self.plan.workers)))
         is_idle.set()
         await asyncio.gather(*sessions)
@@ -141,8 +170,7 @@ class Client:
     async def watch(self, is_idle):
         """Returns all events. Like etcd's clients, it resumes after UNAVAILABLE, which it must expect if it pauses."""
         events = []
-        for _ in range(100):
-            began = time.monotonic()
+        for began in attempts():
             call = pb.WatchStub(self.channel).Watch(iter([pb.WatchRequest(create_request=pb.WatchCreateRequest(
                 key=b"jobs/", range_end=prefix_end(b"jobs/"), prev_kv=self.number % 8 < 2,
                 start_revision=events[-1][0] + 1 if events else self.fleet.first_revision))]), wait_for_ready=True)
@@ -224,21 +252,32 @@ def serve(plan, node_class):
         return fleet, sum(metric(n, "holdfast_responses_delayed_total") for n in cluster.nodes if is_holdfast)
 
 
+def check(plan):
+    """Returns how many responses had to wait."""
+    fleet, waits = serve(plan, Node)
+    print(f"{plan}: {waits:.0f} responses waited; at most {fleet.peak_bytes // MB} MiB")
+    assert fleet.peak_bytes < plan.memory_bytes, plan
+    if fleet.errors:
+        reference = serve(plan, NewEtcd if os.path.exists(NewEtcd.program) else Etcd)[0]
+        assert {kind: count for kind, count in fleet.errors.items() if kind not in reference.errors} == {}, plan
+    return waits
+
+
 @pytest.mark.native("adds its own memory to the member's")
 def test_a_fleet_gets_only_the_errors_that_etcd_gives():
     skip_if_sanitized()
     end = time.monotonic() + 60 * MINUTES
     seed, delayed = FIRST_SEED, 0
     while seed == FIRST_SEED or time.monotonic() < end:
-        plan = Plan.draw(seed)
-        fleet, waits = serve(plan, Node)
-        print(f"{plan}: {waits:.0f} responses waited; at most {fleet.peak_bytes // MB} MiB")
-        assert fleet.peak_bytes < plan.memory_bytes, plan
-        if fleet.errors:
-            reference = serve(plan, NewEtcd if os.path.exists(NewEtcd.program) else Etcd)[0]
-            assert {kind: count for kind, count in fleet.errors.items() if kind not in reference.errors} == {}, plan
-        seed, delayed = seed + 1, delayed + waits
+        seed, delayed = seed + 1, delayed + check(Plan.draw(seed))
     assert delayed > 0, "the fleet was too small to test anything"
+
+
+@pytest.mark.native("adds its own memory to the member's")
+def test_a_member_is_replaced_under_a_fleet():
+    skip_if_sanitized()
+    check(Plan(FIRST_SEED, 512 * MB, members=3, clients=9, workers=2, requests=3, is_compressible=True, restarts=True,
+               replaces=True))
 
 
 def test_a_small_member_has_calls_for_a_large_fleet():
