@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 
+import service
 import sessions
 from harness.cluster import BUILD
 
@@ -33,6 +34,7 @@ if os.path.exists(LOAD_GO):  # it has no other client
     WORKLOADS["session"] = Workload(None, "a watch that goes silent, and a lease that is lost during an outage")
 PORCUPINE_MODELS = {"register", "txn"}
 GO_WORKLOADS = {"register", "set", "watch", "lock", "election", "unique"}
+SERVICE_WORKLOADS = {"set", "unique"}  # their operations fail only if the request does
 
 CheckResult = collections.namedtuple("CheckResult", "workload verdict text")
 VERDICTS = {0: "valid", 1: "VIOLATED", 3: "inconclusive"}
@@ -65,12 +67,15 @@ class Clients:
         assert self.process.returncode == 0, f"{self.name}: load exited with status {self.process.returncode}"
         return json.loads(out)
 
-    def check(self, outages=()):
+    def check(self, outages=(), calms=()):
         """Checks the history with holdfast-check, and with Porcupine if it supports the model."""
         if self.name == "session":
             with open(self.history, encoding="utf-8") as file:
                 yield CheckResult(self.name, *sessions.check(file, outages))
             return
+        if calms and self.is_go and self.name in SERVICE_WORKLOADS:
+            with open(self.history, encoding="utf-8") as file:
+                yield CheckResult(self.name, *service.check(file, calms))
         model = WORKLOADS[self.name].model
         checkers = [[CHECK, "--model", model]]
         if model in PORCUPINE_MODELS and os.path.exists(PORCUPINE):

@@ -46,6 +46,7 @@ class Trial:
             self.testbed.network.spread(range(1, self.testbed.client_host), seed)
         self.events = []
         self.outages = []  # (begin, end) in seconds: some member may have been outside a healthy majority
+        self.calms = []  # (begin, end) in seconds: no fault was active, and the cluster had accepted a write
         self.hashes = {}
         self.result = None
         self.failures = []
@@ -81,17 +82,20 @@ class Trial:
                 self.log(f"{name}: {what}")
             hold_for(self.rng.uniform(2, 6))
         self.events += [Event(at, self.now_s(), name, what) for at, name, what in begun]
-        self.heal()
+        recovered_s = self.heal()
         if not sessions.HARMLESS.issuperset(names):
             self.outages.append((begin_s, self.now_s()))
         hold_for(self.rng.uniform(1, 3))
+        self.calms.append((recovered_s, self.now_s()))
 
     def heal(self):
-        """Measures the recovery time with a write, then checks that every member serves reads."""
+        """Measures the recovery time with a write, then checks that every member serves reads. Returns when the
+        write ended."""
         begin = time.monotonic()
         self.testbed.revive()
         done = self.testbed.ctl(self.testbed.endpoints, "put", "jepsen/healed", "1", timeout_s=TIMEOUT_S)
         took_s = time.monotonic() - begin
+        recovered_s = self.now_s()
         self.slowest_s = max(self.slowest_s, took_s)
         self.log(f"recovered after {took_s:.2f} s")
         after = self.events[-1].name
@@ -104,6 +108,7 @@ class Trial:
         self.log("all members are serving")
         if self.testbed.witness:
             self.testbed.witness.wait_healthy()
+        return recovered_s
 
     def is_survivable(self, faults):
         """A cluster of three that loses two members at once needs disaster recovery, whatever the software."""
@@ -140,7 +145,7 @@ class Trial:
             self.failures += self.recovery.check(self.testbed, revision, self.hashes)
 
     def check(self, clients):
-        checked = [j for c in clients for j in c.check(self.outages)]
+        checked = [j for c in clients for j in c.check(self.outages, self.calms)]
         self.failures += [f"{j.workload}: {j.text}" for j in checked if j.verdict.isupper()]
         self.failures += [f"leaders: {' and '.join(names)} led in term {term}"
                           for term, names in self.testbed.duplicate_leaders().items()]
