@@ -9,6 +9,9 @@
 
 enum { RESERVED_FILES = 512 };
 
+constexpr uint64_t WATCH_BYTES = 500;
+constexpr uint64_t KEY_BYTES_PER_WATCH = 256;
+
 static void limit_unidentified(struct daemon_sizes *sizes, uint64_t max)
 {
     if (max < sizes->peer_unidentified_max)
@@ -67,7 +70,7 @@ static void shrink(struct daemon_sizes *sizes, uint64_t limit)
 /* Returns the memory that clients can fill, apart from that of their calls (docs/sizing.md). */
 static uint64_t committed_bytes(const struct daemon_sizes *sizes)
 {
-    enum { WATCH_BYTES = 500, UNCOMMITTED_BYTES = 30 << 20, REQUESTS_BYTES_MIN = 18 << 20 };
+    enum { UNCOMMITTED_BYTES = 30 << 20, REQUESTS_BYTES_MIN = 18 << 20 };
     /* In eighths of the response limit: queued, being built, being packed, and watch events. */
     enum { RESPONSE_EIGHTHS = 8 + 13 + 8 + 5 };
     return sizes->responses_bytes_max / 8 * RESPONSE_EIGHTHS +
@@ -77,18 +80,27 @@ static uint64_t committed_bytes(const struct daemon_sizes *sizes)
            3 * sizes->unflushed_bytes_max + UNCOMMITTED_BYTES;
 }
 
-/* Calls get the memory that the other limits leave. */
+/* Calls get the memory that the other limits leave. If that is little, watches give up some of
+ * theirs: a request needs a call to wait in, so a fleet runs out of calls first. */
 static void shrink_clients(struct daemon_sizes *sizes, uint64_t memory_bytes)
 {
     enum { CALL_BYTES = 12 << 10, CALLS_MIN = 4096, MEMORY_PER_WATCH = 4096 };
     enum { HEADERS_SHARE = 64, WATCH_KEYS_SHARE = 16, MEMORY_MIN = 128 << 20 };
+    constexpr uint64_t MEMORY_PER_CALL = 64 << 10;
     uint64_t limit = max_u64(memory_bytes, MEMORY_MIN);
     sizes->headers_bytes_max = min_u64(sizes->headers_bytes_max, limit / HEADERS_SHARE);
     sizes->watches_max = (uint32_t)min_u64(sizes->watches_max, limit / MEMORY_PER_WATCH);
     sizes->watch_keys_bytes_max = min_u64(sizes->watch_keys_bytes_max, limit / WATCH_KEYS_SHARE);
     uint64_t left_bytes = memory_bytes - min_u64(memory_bytes, committed_bytes(sizes));
-    sizes->calls_max =
-        (uint32_t)min_u64(sizes->calls_max, max_u64(left_bytes / CALL_BYTES, CALLS_MIN));
+    uint64_t calls_bytes = max_u64(left_bytes, (uint64_t)CALLS_MIN * CALL_BYTES);
+    uint64_t wanted_bytes = min_u64(sizes->calls_max, limit / MEMORY_PER_CALL) * CALL_BYTES;
+    if (wanted_bytes > calls_bytes) {
+        uint64_t watches = (wanted_bytes - calls_bytes) / (WATCH_BYTES + KEY_BYTES_PER_WATCH) + 1;
+        sizes->watches_max -= (uint32_t)watches;
+        sizes->watch_keys_bytes_max -= watches * KEY_BYTES_PER_WATCH;
+        calls_bytes = wanted_bytes;
+    }
+    sizes->calls_max = (uint32_t)min_u64(sizes->calls_max, calls_bytes / CALL_BYTES);
 }
 
 /* Returns the flag if it is set. Otherwise `value` grows in proportion to the memory above
@@ -105,7 +117,6 @@ void machine_limits_fit_memory(struct daemon_sizes *sizes, const struct options 
 {
     /* Anyone can open connections, and with full socket buffers the default number takes 6 GiB. */
     enum { BASE_MIB = 8 << 10, CONNECTIONS_BASE_MIB = 32 << 10 };
-    enum { KEY_BYTES_PER_WATCH = 256 };
     uint64_t bytes = flags->sizing_memory_bytes ? min_u64(flags->sizing_memory_bytes, memory_bytes)
                                                 : memory_bytes;
     shrink(sizes, bytes);

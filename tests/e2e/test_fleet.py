@@ -281,11 +281,11 @@ def test_a_member_is_replaced_under_a_fleet():
 
 
 def test_a_small_member_has_calls_for_a_large_fleet():
-    """2,700 clients have a watch stream and a keep-alive stream each. Ten share a connection, to save descriptors."""
+    """3,200 clients have a watch stream and a keep-alive stream each. Ten share a connection, to save descriptors."""
     with Cluster(1, ["--sizing-memory-bytes", str(512 * MB)]) as cluster, \
             AttackScenario(cluster.start().nodes[0]) as connections:
-        for _ in range(270):
+        for _ in range(320):
             connection = connections.attacker()
             connection.call(10, fields("Watch/Watch"))
             connection.call(10, fields("Lease/LeaseKeepAlive"))
-        assert metric(connections.node, "holdfast_calls_open") == 2 * 2700
+        assert metric(connections.node, "holdfast_calls_open") == 2 * 3200
