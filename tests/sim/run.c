@@ -34,6 +34,7 @@ enum {
     END_US = 20000000,
     OPS_AFTER_FAULTS = 20,
     VALUE_BYTES_MAX = 20000,
+    SMALL_RESPONSES_BYTES = 2 << 20,
     WATCHERS = 6,
     STANDBYS = 3,
     REGION_ONE_IN = 8, /* one run in this many has a second region */
@@ -73,6 +74,9 @@ static void start_all(struct run *r)
         r->sim->hosts[i].compress_bytes_max = prng_below(&rng, 2) ? 256 << 10 : 0;
     for (uint32_t i = 0; i < r->options->node_count; i++) /* spare hosts are not started */
         sim_host_start_later(&r->sim->hosts[i], prng_below(&rng, 300000));
+    /* Padded responses then have to wait for each other (L3). */
+    for (uint32_t i = 0; i < r->options->node_count; i++)
+        r->sim->hosts[i].responses_bytes_max = prng_below(&rng, 2) ? SMALL_RESPONSES_BYTES : 0;
 }
 
 /* Runs until the condition holds. Returns false on a checker failure or a timeout. */
@@ -274,6 +278,8 @@ static void clients_check(struct run *r)
     sim_check_history(r->sim, workload_history(r->clients));
     if (workload_counters(r->clients)->malformed > 0)
         sim_fail(r->sim, "clients: could not decode a response");
+    if (workload_counters(r->clients)->crowded_out > 0)
+        sim_fail(r->sim, "L3: a request was refused because of other requests");
 }
 
 /* Writes the history, even for a failed run, in which some operations are incomplete. */

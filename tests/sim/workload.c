@@ -136,10 +136,18 @@ static bool is_rejection(const struct sim_call *call)
             call->status == GRPC_UNAUTHENTICATED || call->status == GRPC_PERMISSION_DENIED);
 }
 
+/* The workload's requests are few and small, so none of L3's exceptions applies to them. */
+static bool is_crowded_out(const struct sim_call *call)
+{
+    return call->outcome == SIM_RESPONDED &&
+           (strstr(call->text, "too many requests") || strstr(call->text, "response is too large"));
+}
+
 static void op_failed(struct workload_process *p, struct sim_call *call)
 {
     struct workload *w = p->workload;
     bool may_have_written = writes(w, &w->history.ops[p->op]) && !is_refusal(call);
+    w->counters.crowded_out += is_crowded_out(call);
     if (is_rejection(call)) {
         op_end(p, CHECK_FAIL);
         return;

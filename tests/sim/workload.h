@@ -74,6 +74,7 @@ struct workload_counters {
     uint64_t ok, failed, unknown;
     uint64_t retries;
     uint64_t malformed;      /* undecodable responses, which are server bugs */
+    uint64_t crowded_out;    /* attempts that were refused because of other requests (L3) */
     uint64_t last_ok_ms;     /* when an operation last succeeded */
     int64_t newest_revision; /* the highest in any response */
 };
