@@ -55,6 +55,7 @@ def write_members(site):
     for node in n2, n3:
         flush(node)
     fill_journal(n2)
+    holdfastctl(n2.endpoint, "undo", "1", "--yes")
     holdfastctl(n3.endpoint, "user", "add", "bob:pass")
     leader = leader_of(cluster)
     leader.kill()
@@ -166,7 +167,7 @@ def write_regions(site):
     make_repository(site)
     write_first_timeline(site)
     west, east = two_regions(site)
-    control(east.start().wait_ready(), "standby", "promote")
+    control(east.start().wait_ready(), "standby", "promote", "--force")
     east.wait_for("base backup complete")
     west.start().wait_for("restarting as a standby")
     write_bundle(site, east)

@@ -122,7 +122,7 @@ def test_the_standby_resumes_and_is_promoted(opened):
     west.start().wait_ready()
     wait_until(lambda: has_value(west, "last/004", "text 4"))
     assert "with a new copy" not in west.log and not west.old_directories
-    control(west, "standby", "promote")
+    control(west, "standby", "promote", "--force")
     wait_until(lambda: accepts_writes(west.endpoint))
     holdfastctl(west.endpoint, "del", "key001")
     assert all(served(west)[field] == site.record["served"][field] for field in ("keys", "leases", "users", "roles"))
