@@ -51,6 +51,7 @@ nav:
       - Add or remove a member: docs/how-to/change-the-members.md
       - Replace a member: docs/how-to/replace-a-member.md
       - Upgrade or restart: docs/how-to/upgrade.md
+      - Upgrade from 1.0.0-rc.1: docs/upgrade-from-rc1.md
       - Runbook: docs/runbook.md
       - Diagnose a cluster: docs/how-to/diagnose-a-cluster.md
       - Recover from a full quota: docs/how-to/free-space.md

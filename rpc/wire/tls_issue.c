@@ -83,6 +83,19 @@ static void id_format(const ASN1_STRING *id, char ret_text[TLS_ID_TEXT_BYTES])
         buffer_add_format(&text, "%02X", ASN1_STRING_get0_data(id)[i]);
 }
 
+/* A certificate without the extension gets what that would hold (RFC 5280, 4.2.1.2). */
+static void key_id_format(X509 *cert, char ret_text[TLS_ID_TEXT_BYTES])
+{
+    uint8_t hash[EVP_MAX_MD_SIZE];
+    unsigned size = 0;
+    struct buffer text = buffer_text(ret_text, TLS_ID_TEXT_BYTES);
+    if (X509_get0_subject_key_id(cert))
+        id_format(X509_get0_subject_key_id(cert), ret_text);
+    else if (X509_pubkey_digest(cert, EVP_sha1(), hash, &size) == 1)
+        for (unsigned i = 0; i < size; i++)
+            buffer_add_format(&text, "%02X", hash[i]);
+}
+
 static int64_t unix_s_of(const ASN1_TIME *when)
 {
     struct tm fields;
@@ -100,8 +113,7 @@ bool tls_identify(struct tls_pair pair, struct tls_identity *ret_identity)
                                            .text = parts.cert,
                                            .key = parts.key };
     id_format(X509_get0_serialNumber(p.cert), ret_identity->serial);
-    id_format(X509_get0_subject_key_id(p.cert), ret_identity->key_id);
-    id_format(X509_get0_authority_key_id(p.cert), ret_identity->issuer_id);
+    key_id_format(p.cert, ret_identity->key_id);
     pair_done(&p);
     return true;
 }

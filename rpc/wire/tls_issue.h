@@ -48,10 +48,9 @@ bool tls_issue_crl(struct tls_pair ca, const char *serials, struct buffer *crl, 
 enum { TLS_ID_TEXT_BYTES = 2 * 20 + 1 }; /* RFC 5280 allows 20 bytes for a serial number */
 
 struct tls_identity {
-    char serial[TLS_ID_TEXT_BYTES];    /* as `openssl x509` prints it */
-    char key_id[TLS_ID_TEXT_BYTES];    /* "": it has none */
-    char issuer_id[TLS_ID_TEXT_BYTES]; /* the CA's key_id */
-    int64_t from_s;                    /* Unix time */
+    char serial[TLS_ID_TEXT_BYTES]; /* as `openssl x509` prints it */
+    char key_id[TLS_ID_TEXT_BYTES]; /* the subject key identifier */
+    int64_t from_s;                 /* Unix time */
     int64_t until_s;
     struct slice text; /* the part of the pair's `cert` that holds this certificate */
     struct slice key;  /* likewise for its private key; empty: the pair lacks it */

@@ -43,6 +43,7 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_maintenance_command,
     &ctl_rolling_restart_command,
     &ctl_upgrade_command,
+    &ctl_convert_command,
     &ctl_downgrade_validate_command,
     &ctl_downgrade_enable_command,
     &ctl_downgrade_cancel_command,

@@ -51,6 +51,9 @@ extern const struct ctl_command ctl_restore_command, ctl_undo_command, ctl_histo
     ctl_backup_check_command, ctl_backup_restore_point_command, ctl_backup_prune_command,
     ctl_backup_rotate_keys_command, ctl_backup_now_command;
 
+/* convert/: the data of 1.0.0-rc.1 */
+extern const struct ctl_command ctl_convert_command;
+
 /* doctor/: checks of a running cluster */
 extern const struct ctl_command ctl_doctor_command;
 

@@ -14,6 +14,7 @@
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/convert/operator_dir.h"
 #include "tools/ctl/doctor/doctor.h"
 
 static const struct flag renew_flag = FLAG(
@@ -276,10 +277,15 @@ static enum ctl_exit apply_run(struct ctl *ctl)
     a.ctl = *ctl;
     a.timeout_ms = ctl_flag_ms(&ctl->args, &timeout_flag);
     a.facts.rejoins = ctl_flag_bool(&ctl->args, &rejoin_flag);
-    if (!deployment_open(d, ctl_argument(ctl, 0), &error) || !deployment_read(d) ||
-        !deployment_check_settings(d) || !flags_check(&a))
+    if (!deployment_open(d, ctl_argument(ctl, 0), &error))
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", error.message);
     d->is_dry = is_dry;
+    if (rc1_operator_dir_is_old(d))
+        return rc1_operator_dir_adopt(d)
+                   ? CTL_EXIT_SUCCESS
+                   : ctl_report_format(ctl, CTL_EXIT_ERROR, "%s", error.message);
+    if (!deployment_read(d) || !deployment_check_settings(d) || !flags_check(&a))
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", error.message);
     context_use(&a);
     output_list(ctl->result, "changes");
     bool ok = is_local ? requests_take(&a) && files_only(&a)

@@ -161,6 +161,23 @@ static bool members_get(struct deployment *d, struct backup_keys *ret_members)
                       files_path(&d->files, MEMBERS)));
 }
 
+/* The ledger has two public keys. With any other number, it gets them at the next rotation. */
+bool archive_keys_adopt(struct deployment *d)
+{
+    struct backup_keys members;
+    char texts[2][AGE_RECIPIENT_TEXT_BYTES];
+    if (!members_get(d, &members))
+        return false;
+    if (members.recipient_count != 2)
+        return true;
+    age_recipient_format(&members.recipients[0], texts[0]);
+    age_recipient_format(&members.recipients[1], texts[1]);
+    bool is_standby_first = can_decrypt(d, STANDBY, texts[0]);
+    ledger_add(&d->ledger, LEDGER_ROTATING, texts[is_standby_first], texts[!is_standby_first]);
+    ledger_add(&d->ledger, LEDGER_ROTATED, nullptr);
+    return true;
+}
+
 bool archive_keys_rotate(struct deployment *d)
 {
     struct backup_keys members;

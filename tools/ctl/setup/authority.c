@@ -199,9 +199,11 @@ static const char *why_replaced(struct deployment *d, const struct bundle *b, st
         return "";
     if (ledger_find(d->ledger.first, LEDGER_REVOKED, NULL, NULL, cert.serial))
         return ", to replace the revoked one";
-    if (!ledger_find(d->ledger.first, LEDGER_ISSUED, name, hosts, cert.serial))
+    const struct ledger_event *issued =
+        ledger_find(d->ledger.first, LEDGER_ISSUED, name, hosts, cert.serial);
+    if (!issued)
         return hosts[0] != '\0' ? str_format(" at %s", hosts) : "";
-    const struct tls_identity *ca = bundle_find(b, cert.issuer_id);
+    const struct tls_identity *ca = bundle_find(b, issued->fields[3]);
     if (!ca || ca->until_s <= now_s || (hosts[0] == '\0' && ca != &b->cas[0]))
         return ", from the new CA";
     if (str_list_has(d->renewals, name) || str_list_has(d->renewals, "all") ||
@@ -242,7 +244,7 @@ bool authority_certify(struct deployment *d, const char *stem, const char *name,
                 : str_format("The client %s needs the files in %s, and a user of that name with a\n"
                              "role: see docs/how-to/add-an-application.md.",
                              name, files_path(&d->files, name)));
-    ledger_add(&d->ledger, LEDGER_ISSUED, name, hosts, cert.serial, cert.issuer_id,
+    ledger_add(&d->ledger, LEDGER_ISSUED, name, hosts, cert.serial, ca->key_id,
                ledger_time(cert.until_s));
     files_put(&d->files, key_file, pair.key, is_node ? 0640 : 0600);
     files_put(&d->files, cert_file, pair.cert, 0644);

@@ -175,6 +175,11 @@ bool deployment_read(struct deployment *d)
 
 /* ---- repositories ---- */
 
+const char *deployment_location_digest(const char *url)
+{
+    return str_format("%016" PRIx64, checksum(slice_of(url, strcspn(url, "?")), 0));
+}
+
 static const char *access_digest(struct deployment *d, const char *key)
 {
     const char *url = description_value(&d->description, NULL, key);
@@ -227,7 +232,7 @@ static const char *access_check(struct deployment *d, const char *key, const cha
 static const char *repository_prepare(struct deployment *d, const char *key, bool needs_keys)
 {
     const char *url = description_value(&d->description, NULL, key);
-    const char *digest = str_format("%016" PRIx64, checksum(slice_of(url, strcspn(url, "?")), 0));
+    const char *digest = deployment_location_digest(url);
     if (!shared_files_check(d, key, url))
         return NULL;
     if (url[0] == '\0' || ledger_find(d->ledger.first, LEDGER_REPOSITORY, digest))

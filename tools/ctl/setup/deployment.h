@@ -68,6 +68,9 @@ bool deployment_commit(struct deployment *d, bool is_applied) MUST_USE;
 const char *deployment_machine_files(const struct deployment *d);
 mode_t deployment_mode_of(const char *name);
 
+/* Returns what the ledger records once a repository at this location has been tested. */
+const char *deployment_location_digest(const char *url);
+
 /* Returns the event that added the machine, or NULL if it is unknown or retired. */
 const struct ledger_event *deployment_added(const struct deployment *d, const char *name,
                                             const char *host);
@@ -122,6 +125,7 @@ bool authority_includes(struct slice bundle, struct slice others);
 /* ---- archive_keys.c: the backup keys ---- */
 
 bool archive_keys_create(struct deployment *d) MUST_USE;
+bool archive_keys_adopt(struct deployment *d) MUST_USE; /* records existing ones in the ledger */
 
 /* Adds decryption keys to the recovery key and the standbys' file. No key is ever removed. */
 bool archive_keys_rotate(struct deployment *d) MUST_USE;

@@ -92,6 +92,24 @@ const char *description_quote(const char *text)
     return str_format("'%s'", quoted);
 }
 
+const char *description_text(const char *members, const char *standbys, const char *clients,
+                             const char *settings)
+{
+    return str_format(
+        "# To change the cluster, edit this file and run `holdfastctl apply` on its directory.\n"
+        "# That command also maintains the generation, by which it recognizes an outdated copy.\n"
+        "generation: 1\n"
+        "\n# A zone is a rack or datacenter that can fail as a whole.\n"
+        "members:\n%s"
+        "\n# The second region. After a failover, leave both lists as they are.\n"
+        "standbys:\n%s"
+        "\n# Users that get a certificate.\n"
+        "clients:\n%s"
+        "\n# Flags of holdfastd, for all machines. Each machine can also have its own, like zone.\n"
+        "settings:\n%s",
+        members, standbys, clients, settings);
+}
+
 static const char *generation_line(const char *text)
 {
     const char *line = strstr(text, "\n" GENERATION);

@@ -51,6 +51,10 @@ struct description {
 bool description_parse(struct description *d, const char *path, const char *text,
                        struct error *error) MUST_USE;
 
+/* Returns a new description. Each argument has the indented lines of its section. */
+const char *description_text(const char *members, const char *standbys, const char *clients,
+                             const char *settings);
+
 /* Returns a text that has been parsed, with another generation. */
 const char *description_renumber(const char *text, uint64_t generation);
 

@@ -80,21 +80,10 @@ static const char *description_of(const struct ctl *ctl, struct deployment *d)
             clients = str_format("%s  - %s\n", clients, description_quote(args->lists[i].text));
     if (!members || !standbys)
         return NULL;
-    return str_format(
-        "# To change the cluster, edit this file and run `holdfastctl apply` on its directory.\n"
-        "# That command also maintains the generation, by which it recognizes an outdated copy.\n"
-        "generation: 1\n"
-        "\n# A zone is a rack or datacenter that can fail as a whole.\n"
-        "members:\n%s"
-        "\n# The second region. After a failover, leave both lists as they are.\n"
-        "standbys:\n%s"
-        "\n# Users that get a certificate.\n"
-        "clients:\n%s"
-        "\n# Flags of holdfastd, for all machines. Each machine can also have its own, like zone.\n"
-        "settings:\n"
-        "  auto-compaction-retention: 24h\n"
-        "  quota-backend-bytes: 80%%\n%s%s",
-        members, standbys, clients, backup, witness);
+    return description_text(members, standbys, clients,
+                            str_format("  auto-compaction-retention: 24h\n"
+                                       "  quota-backend-bytes: 80%%\n%s%s",
+                                       backup, witness));
 }
 
 /* ---- the command ---- */
