@@ -108,7 +108,7 @@ Test(container, slow_every_form_and_size_round_trips)
     static const size_t sizes[] = {
         0, 1, 65536, CONTAINER_FRAME_BYTES, CONTAINER_FRAME_BYTES + 1, 3 * CONTAINER_FRAME_BYTES - 1
     };
-    const struct container_keys keys = { identities, 2, &signer, 0 };
+    const struct container_keys keys = { identities, 2, &signer, 0, 0 };
     uint8_t *bytes = noise(3 * CONTAINER_FRAME_BYTES);
     for (enum form form = PLAIN; form < FORM_COUNT; form++) {
         for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
@@ -136,7 +136,7 @@ Test(container, the_content_can_be_read_at_any_offset)
     uint8_t *bytes = noise(size), *to = malloc(size);
     struct file file = seal(SIGNED_AND_ENCRYPTED, "", slice_of(bytes, size));
     const struct container_source source = { file.size, file_read, &file };
-    const struct container_keys keys = { identities, 1, &signer, 1 };
+    const struct container_keys keys = { identities, 1, &signer, 1, 0 };
     struct container_reader *reader;
     cr_assert_eq(container_reader_open(&reader, &source, &keys), CONTAINER_OK);
     cr_assert_eq(container_content_bytes(reader), size);
@@ -200,7 +200,7 @@ Test(container, the_largest_header_and_all_recipients_fit_in_the_prefix)
 Test(container, only_the_right_keys_open_a_file)
 {
     const struct signer other = { .key = "another signer" };
-    const struct container_keys no_keys = { 0 }, other_signer = { identities, 1, &other, 1 };
+    const struct container_keys no_keys = { 0 }, other_signer = { identities, 1, &other, 1, 0 };
     struct slice content = slice_of_text("content");
     struct file file = seal(SIGNED_AND_ENCRYPTED, "", content);
     cr_assert_eq(read_all(&file, &no_keys, content), CONTAINER_E_NO_KEY);
@@ -208,7 +208,7 @@ Test(container, only_the_right_keys_open_a_file)
     free(file.bytes);
 }
 
-static const struct container_keys all_keys = { identities, 2, NULL, 0 };
+static const struct container_keys all_keys = { identities, 2, NULL, 0, 0 };
 
 /* Flips every bit of an unencrypted file. For an encrypted one, whose header has its own test,
  * about one bit per byte is enough. */
