@@ -64,6 +64,35 @@ static void bases_reverse(struct catalog *c)
     }
 }
 
+/* Returns the index that an older base backup of the oldest timeline so far must be below. */
+static uint64_t base_ceiling(const struct catalog *c, const struct base *oldest)
+{
+    const struct catalog_ancestor *ancestor = catalog_oldest_ancestor(c);
+    return min_u64(oldest ? oldest->pos.index : UINT64_MAX,
+                   ancestor ? ancestor->last.index + 1 : UINT64_MAX);
+}
+
+/* Reads the base backup before `oldest`, which may be NULL. A forced member may have kept entries
+ * that the parent replaced with those of a later term. */
+static enum fetch_err base_previous(struct catalog *c, struct base_cursor *cursor,
+                                    const struct base *oldest, struct base *ret_base)
+{
+    for (;;) {
+        const struct catalog_ancestor *ancestor = catalog_oldest_ancestor(c);
+        enum fetch_err err = fetch_base_previous(
+            c->repository, ancestor ? &ancestor->id : &c->timeline.id, cursor, ret_base, c->error);
+        if (err == FETCH_OK && ancestor && !catalog_is_inherited(ancestor, ret_base->pos))
+            continue;
+        if (err != FETCH_ABSENT || !ancestor || cursor->is_cold ||
+            (err = catalog_ancestor_add(c)) != FETCH_OK)
+            return err;
+        *cursor = (struct base_cursor){ .below = base_ceiling(c, oldest),
+                                        .damaged = cursor->damaged,
+                                        .stops_at_cold = cursor->stops_at_cold };
+    }
+}
+
+/* The base backups are in descending order meanwhile. */
 static enum fetch_err base_add(struct catalog *c, struct base_cursor *cursor)
 {
     void *items = c->bases;
@@ -73,8 +102,8 @@ static enum fetch_err base_add(struct catalog *c, struct base_cursor *cursor)
     if (!array_reserve_one(&items, c->base_count, sizeof *c->bases))
         return FAIL(c->error, FETCH_FAILED, "out of memory");
     c->bases = items;
-    enum fetch_err err = fetch_base_previous(c->repository, &c->timeline.id, cursor,
-                                             &c->bases[c->base_count], c->error);
+    struct base *next = &c->bases[c->base_count];
+    enum fetch_err err = base_previous(c, cursor, c->base_count > 0 ? next - 1 : nullptr, next);
     c->base_count += err == FETCH_OK;
     return err;
 }
@@ -82,7 +111,7 @@ static enum fetch_err base_add(struct catalog *c, struct base_cursor *cursor)
 /* Reads older base backups, up to the horizon. A damaged manifest invalidates only its own. */
 static bool bases_read(struct catalog *c)
 {
-    struct base_cursor cursor = { .below = c->base_count > 0 ? c->bases[0].pos.index : UINT64_MAX,
+    struct base_cursor cursor = { .below = base_ceiling(c, c->base_count > 0 ? c->bases : nullptr),
                                   .stops_at_cold = c->stops_at_cold };
     enum fetch_err err = FETCH_OK;
     bases_reverse(c);
@@ -112,6 +141,8 @@ bool catalog_extend_bases(struct catalog *c, struct catalog_horizon horizon)
 
 bool catalog_extend_log(struct catalog *c, size_t base)
 {
+    if (c->base_count == 0)
+        return true;
     uint64_t from_index = base > 0 || c->is_partial ? c->bases[base].pos.index + 1 : 0;
     if (c->window.from_index <= from_index)
         return true;
@@ -122,6 +153,17 @@ bool catalog_extend_log(struct catalog *c, size_t base)
 bool catalog_extend(struct catalog *c, struct catalog_horizon horizon)
 {
     return catalog_extend_bases(c, horizon) && catalog_extend_log(c, 0);
+}
+
+bool catalog_inherit(struct catalog *c)
+{
+    if (c->is_partial || c->ancestor_count > 0)
+        return true;
+    enum fetch_err err = catalog_ancestor_add(c);
+    if (err != FETCH_OK)
+        return err == FETCH_ABSENT;
+    c->window.from_index = UINT64_MAX; /* the listing lacks the ancestors */
+    return bases_read(c) && catalog_extend_log(c, 0);
 }
 
 /* ---- choosing a timeline ---- */
@@ -174,35 +216,20 @@ static bool unrecorded_read(struct catalog *c, const struct timeline_dirs *list)
     return true;
 }
 
-/* A new timeline may not have a base backup yet. */
 static bool current_read(struct catalog *c, const struct timeline_dirs *list)
 {
     struct timeline_record record;
     if (!timelines_current(c->repository, list->items[0].cluster_id, &record, c->error))
         return unrecorded_read(c, list);
-    while (timeline_read(c, &record.id)) {
-        const struct timeline_record child = record;
-        enum fetch_err err =
-            c->base_count == 0 ? timelines_parent(c->repository, &record, c->error) : FETCH_ABSENT;
-        if (err != FETCH_OK)
-            return err == FETCH_ABSENT;
-        if (c->newer.name[0] == '\0')
-            c->newer = child.id;
-        c->first_newer = child;
-    }
-    return false;
+    return timeline_read(c, &record.id);
 }
 
-static bool timeline_choose(struct catalog *c, struct timeline_dirs *list, const char *timeline)
+static bool no_base_fail(struct catalog *c)
 {
-    if (!(timeline[0] != '\0' ? named_read(c, list, timeline) : current_read(c, list)))
-        return false;
-    if (c->base_count == 0 && error_is_set(&c->damaged))
+    if (error_is_set(&c->damaged))
         return error_set(c->error,
                          "%s; no other base backup is readable, so nothing can be restored",
                          c->damaged.message);
-    if (c->base_count > 0)
-        return true;
     uint32_t number = timeline_number(&c->timeline.id);
     error_set(c->error,
               "the archive of cluster %016" PRIx64
@@ -213,6 +240,15 @@ static bool timeline_choose(struct catalog *c, struct timeline_dirs *list, const
                      ". To return to the data that it superseded, use --timeline %" PRIu32,
                      number - 1);
     return false;
+}
+
+static bool timeline_choose(struct catalog *c, struct timeline_dirs *list, const char *timeline)
+{
+    if (!(timeline[0] != '\0' ? named_read(c, list, timeline) : current_read(c, list)) ||
+        (c->base_count == 0 && !catalog_inherit(c)))
+        return false;
+    c->has_no_base = c->base_count == 0;
+    return !c->has_no_base || no_base_fail(c);
 }
 
 /* ---- life cycle ---- */
@@ -245,55 +281,37 @@ bool catalog_open_timeline(struct catalog *c, struct repository *repository,
     return timeline_read(c, id) && catalog_log_list(c);
 }
 
-bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_found)
+bool catalog_switch_to(struct catalog *c, struct timeline_id id)
 {
-    struct timeline_record timeline;
-    struct timeline_id parent;
-    char cluster[17];
-    struct repository *repository = c->repository;
-    struct error *error = c->error;
-    const struct catalog_horizon horizon = c->horizon;
-    *ret_found = false;
-    if (c->is_chosen)
-        return true;
-    if (fetch_timeline(repository, &c->timeline.id, &timeline, error) != FETCH_OK)
-        return false;
-    if (!timeline_id_parse(timeline.parent.text, &parent))
-        return true; /* this is the cluster's first timeline */
-    snprintf(cluster, sizeof cluster, "%016" PRIx64, parent.cluster_id);
+    const struct catalog before = *c;
     catalog_done(c);
-    *ret_index = timeline.parent_index;
-    *c = (struct catalog){ .repository = repository, .error = error, .horizon = CATALOG_NEWEST };
-    if (!timeline_read(c, &parent))
-        return false;
-    *ret_found = c->base_count == 0 &&
-                 fetch_timeline(repository, &parent, &timeline, error) == FETCH_OK &&
-                 timeline.parent.text[0] != '\0';
-    c->horizon = horizon;
-    if (*ret_found)
-        return true;
-    catalog_done(c);
-    *ret_found =
-        catalog_open(c, repository, cluster, parent.name, error) && catalog_extend(c, horizon);
-    c->is_chosen = false;
-    return *ret_found;
+    *c = (struct catalog){ .repository = before.repository,
+                           .error = before.error,
+                           .window.from_index = UINT64_MAX,
+                           .horizon = before.horizon };
+    return timeline_read(c, &id) && catalog_extend_log(c, 0);
 }
 
-bool catalog_open_parent(struct catalog *c, uint64_t *ret_index, bool *ret_found)
+bool catalog_open_parent(struct catalog *c, const struct timeline_record *timeline, bool *ret_found)
 {
-    return catalog_open_parent_any(c, ret_index, ret_found) &&
-           (c->base_count > 0 ||
-            error_set(
-                c->error,
-                "timeline %s has no readable base backup: choose an earlier one with --timeline",
-                c->timeline.id.name));
+    struct timeline_record record;
+    struct timeline_id parent;
+    *ret_found = timeline_id_parse(timeline->parent.text, &parent);
+    if (!*ret_found)
+        return true;
+    if (!catalog_switch_to(c, parent))
+        return false;
+    return c->base_count > 0 ||
+           (fetch_timeline(c->repository, &parent, &record, c->error) == FETCH_OK &&
+            record.parent.text[0] != '\0') ||
+           no_base_fail(c);
 }
 
 bool catalog_open_undone(struct catalog *c, const struct timeline_record *timeline, bool *ret_found)
 {
     struct timeline_record record;
     *ret_found = false;
-    if (c->is_chosen || timeline->continues || timeline->reason != EPOCH_RESTORE)
+    if (c->is_chosen || !timeline_begins_restore(timeline))
         return true;
     for (uint32_t number = timeline_number(&timeline->id); number > 1 && !*ret_found; number--) {
         struct catalog undone;
@@ -306,7 +324,8 @@ bool catalog_open_undone(struct catalog *c, const struct timeline_record *timeli
             return true;
         bool ok = catalog_open_timeline(&undone, c->repository, &record.id,
                                         catalog_window_from(UINT64_MAX), c->error) &&
-                  catalog_extend(&undone, c->horizon);
+                  catalog_extend(&undone, c->horizon) &&
+                  (undone.base_count > 0 || undone.segment_count == 0 || catalog_inherit(&undone));
         *ret_found = ok && undone.base_count > 0;
         catalog_done(*ret_found ? c : &undone);
         if (!ok)
@@ -322,6 +341,7 @@ bool catalog_open_undone(struct catalog *c, const struct timeline_record *timeli
 void catalog_done(struct catalog *c)
 {
     free(c->bases);
+    free(c->ancestors);
     free(c->segments);
     free(c->damaged_log);
     *c = (struct catalog){ 0 };
@@ -358,6 +378,8 @@ static void revision_raise(const struct catalog *c, uint64_t *revision)
         else if (newest == 0) /* unknown, so assume one revision per entry */
             newest = (uint64_t)base->revision + c->last.last.index - base->pos.index;
     }
+    if (c->ancestor_count > 0) /* the base backup may precede the timeline's bump */
+        newest = max_u64(newest, (uint64_t)c->ancestors[0].child.first_revision);
     if (newest > *revision)
         *revision = newest;
 }

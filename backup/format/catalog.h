@@ -5,10 +5,18 @@
  * age (A1). It begins with the newest base backup and the log after it, and catalog_extend adds
  * older ones. The files that a bundle contains are listed only once that bundle proves damaged.
  *
+ * Before a timeline's first base backup, a replay has to start on an ancestor. catalog_inherit adds
+ * the ancestors' base backups and log, each up to its fork, so that readers see a single history:
+ *
+ *   timeline 1  B-----B---+....       B: a base backup; what follows the fork is left out
+ *   timeline 2            +---+..     lost before its first base backup
+ *   timeline 3                +----B---
+ *   catalog     B-----B------------B---
+ *
  * Owner:    the caller (embedded); catalog_done frees what it holds.
  * Thread:   one at a time; blocking.
  * Bounds:   memory: 32 bytes per log file, and twice that during sorting. Members and standbys set
- *           a window, which limits the total to 128 MiB.
+ *           a window, which limits the total to 128 MiB for each timeline. At most 4096 ancestors.
  * Errors:   false; `error` names the object, or lists the available choices. */
 #ifndef BACKUP_FORMAT_CATALOG_H
 #define BACKUP_FORMAT_CATALOG_H
@@ -47,6 +55,26 @@ struct catalog_horizon {
 #define CATALOG_NEWEST ((struct catalog_horizon){ UINT64_MAX, INT64_MAX, UINT64_MAX, 0 })
 #define CATALOG_ALL    ((struct catalog_horizon){ 0, 0, 0, SIZE_MAX })
 
+/* A timeline from which the catalog's inherits a part of its history. */
+struct catalog_ancestor {
+    struct timeline_id id;
+    struct timeline_record child; /* that forks off it, toward the catalog's timeline */
+    struct raft_pos last;         /* the last inherited entry; term 0: unknown */
+    uint64_t files_below;         /* log files that start earlier are its own, or an older one's */
+};
+
+/* Whether an entry of the ancestor's log is part of that history. */
+static inline bool catalog_is_inherited(const struct catalog_ancestor *a, struct raft_pos pos)
+{
+    return pos.index <= a->last.index && (a->last.term == 0 || pos.term <= a->last.term);
+}
+
+/* Whether the timeline is the first of a restored cluster. */
+static inline bool timeline_begins_restore(const struct timeline_record *timeline)
+{
+    return !timeline->continues && timeline->reason == EPOCH_RESTORE;
+}
+
 struct catalog {
     struct repository *repository;
     struct error *error;
@@ -60,8 +88,9 @@ struct catalog {
     bool is_chosen;           /* the caller named the timeline */
     bool is_empty;            /* the repository has no cluster */
     bool is_ambiguous;        /* there are several clusters, and the caller named none */
-    struct timeline_id newer; /* a newer timeline without a base backup; name "": none */
-    struct timeline_record first_newer; /* the earliest such timeline */
+    bool has_no_base;         /* catalog_open has found the timeline, but no base backup */
+    struct catalog_ancestor *ancestors; /* the parent first; none unless the catalog inherits */
+    size_t ancestor_count;
     struct base *bases;                 /* valid ones, in ascending index order; at least one */
     size_t base_count;
     struct error damaged;  /* why a base backup was skipped; unset: none was */
@@ -79,8 +108,8 @@ struct catalog {
 };
 
 /* `cluster` is a cluster ID in hexadecimal, or "" for the only cluster. `timeline` is a timeline's
- * name or number, or "" for the current timeline (timelines.h) or, while that has no base backup,
- * its nearest ancestor that has one. */
+ * name or number, or "" for the current timeline (timelines.h). While that has no base backup,
+ * the catalog inherits one. */
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
                   const char *timeline, struct error *error) MUST_USE;
 /* Opens any timeline, even one without a base backup, where base_count is 0. Reads all base backups
@@ -97,14 +126,31 @@ bool catalog_extend(struct catalog *c, struct catalog_horizon horizon) MUST_USE;
 bool catalog_extend_bases(struct catalog *c, struct catalog_horizon horizon) MUST_USE;
 bool catalog_extend_log(struct catalog *c, size_t base) MUST_USE;
 
-/* Switches to the parent timeline. *ret_index is the last entry that both share. *ret_found is
- * false if there is no parent, or if the caller chose the timeline by name. */
-bool catalog_open_parent(struct catalog *c, uint64_t *ret_index, bool *ret_found) MUST_USE;
+/* If the catalog has reached the start of its timeline, continues to the horizon on the ancestors,
+ * as catalog_extend does from then on. Invalidates all pointers into the catalog. */
+bool catalog_inherit(struct catalog *c) MUST_USE;
 
-/* Like catalog_open_parent, but also stops at an intermediate timeline without a base backup, where
- * base_count is 0 and the log is not listed. Use it only for searches that can tell that their
- * target is not on that timeline; others would silently miss its changes. */
-bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_found) MUST_USE;
+/* Return the ancestor that an entry or a listed file is inherited from, or NULL. */
+const struct catalog_ancestor *catalog_ancestor_at(const struct catalog *c, uint64_t index);
+const struct catalog_ancestor *catalog_ancestor_of(const struct catalog *c, struct path_log file);
+/* Returns the timeline in whose directory a listed file is. */
+const struct timeline_id *catalog_timeline_of(const struct catalog *c, struct path_log file);
+
+/* Ends the header of an ancestor's file at the fork, where its revision is unknown. `ancestor` may
+ * be NULL. */
+void catalog_clip(const struct catalog_ancestor *ancestor, struct segment *head);
+
+/* Whether a restore took this index, which no log has an entry for (replay_restore), and the log of
+ * the restored cluster begins right after it. */
+bool catalog_has_restore_at(const struct catalog *c, uint64_t index);
+
+/* Switches to the whole of another timeline, and keeps the horizon. base_count may be 0. */
+bool catalog_switch_to(struct catalog *c, struct timeline_id id) MUST_USE;
+
+/* Likewise to the parent of `timeline`. *ret_found is false if there is none. Fails if that is the
+ * first timeline, and has no base backup. */
+bool catalog_open_parent(struct catalog *c, const struct timeline_record *timeline, bool *ret_found)
+    MUST_USE;
 
 /* Switches to the timeline that was current until this one began, if that is not its parent: a
  * restore to an older timeline undoes the later ones. Otherwise sets *ret_found to false, and

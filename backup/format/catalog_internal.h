@@ -1,5 +1,5 @@
-/* catalog_internal.h: shared by catalog.c, which chooses a timeline and lists its base backups, and
- * catalog_log.c, which lists its log. */
+/* catalog_internal.h: shared by catalog.c, which chooses a timeline and lists its base backups,
+ * catalog_log.c, which lists its log, and catalog_history.c, which adds that of its ancestors. */
 #ifndef BACKUP_FORMAT_CATALOG_INTERNAL_H
 #define BACKUP_FORMAT_CATALOG_INTERNAL_H
 
@@ -22,5 +22,17 @@ static inline bool array_reserve_one(void **items, size_t count, size_t item_byt
         *items = larger;
     return larger != NULL;
 }
+
+static inline const struct catalog_ancestor *catalog_oldest_ancestor(const struct catalog *c)
+{
+    return c->ancestor_count > 0 ? &c->ancestors[c->ancestor_count - 1] : nullptr;
+}
+
+/* Adds the next older ancestor. Returns FETCH_ABSENT if no readable record names one. */
+enum fetch_err catalog_ancestor_add(struct catalog *c) MUST_USE;
+
+/* The two halves of catalog_log_list. The second needs at least one ancestor. */
+bool catalog_timeline_list(struct catalog *c, bool reads_last) MUST_USE;
+bool catalog_ancestors_list(struct catalog *c) MUST_USE;
 
 #endif

@@ -291,14 +291,13 @@ static bool last_find(struct catalog *c)
 
 /* Anyone can plant names, so a listing that ends among them is repeated with a larger margin. Each
  * round but the last either does that or finds a damaged file, and both are limited. */
-bool catalog_log_list(struct catalog *c)
+bool catalog_timeline_list(struct catalog *c, bool reads_last)
 {
     c->last = (struct segment){ 0 };
     for (size_t margin = 1; margin <= REPOSITORY_LIST_OBJECTS_MAX;) {
         size_t damaged = c->damaged_log_count;
         uint64_t floor_index = 0;
-        if (!files_list(c, margin + 2 * damaged, &floor_index) ||
-            (c->until_index == 0 && !last_find(c)))
+        if (!files_list(c, margin + 2 * damaged, &floor_index) || (reads_last && !last_find(c)))
             return false;
         if (c->last.last.index > c->max_index)
             c->max_index = c->last.last.index;
@@ -312,6 +311,12 @@ bool catalog_log_list(struct catalog *c)
                      path_dir(&c->timeline.id, "log").text);
 }
 
+bool catalog_log_list(struct catalog *c)
+{
+    return catalog_timeline_list(c, c->until_index == 0) &&
+           (c->ancestor_count == 0 || catalog_ancestors_list(c));
+}
+
 enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
                                   struct segment *ret_head)
 {
@@ -320,12 +325,12 @@ enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path
         size_t size;
         struct repository *r = c->repository;
         *ret_file = c->segments[i].file;
+        const struct timeline_id *id = catalog_timeline_of(c, *ret_file);
         /* Anyone can build a bundle from valid headers, so its content must be verified. */
         enum fetch_err err =
             ret_file->last_index > 0
-                ? fetch_log_from(r, &c->timeline.id, *ret_file, index, ret_head, &entries, &size,
-                                 c->error)
-                : fetch_log_header(r, &c->timeline.id, *ret_file, ret_head, c->error);
+                ? fetch_log_from(r, id, *ret_file, index, ret_head, &entries, &size, c->error)
+                : fetch_log_header(r, id, *ret_file, ret_head, c->error);
         if (err == FETCH_OK)
             free(entries);
         if (err != FETCH_DAMAGED || !catalog_mark_bad(c, *ret_file))

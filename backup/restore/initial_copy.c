@@ -59,14 +59,18 @@ static bool store_make(struct copy *s, const struct directory *d, struct raft_po
                                        .handle_count = WORKER_POOL_HANDLES_MAX,
                                        .loop = s->loop,
                                        .recovery_target = s->plan.recovery_target };
-    struct redo_result replayed;
+    struct redo_result replayed = {};
     struct replay *replay;
     plan_warn(&s->catalog, &s->plan, on_warning, NULL);
     if (!fallback_open(&replay, &options, &redo, d->error))
         return false;
     if (error_is_set(&s->catalog.fallback))
         on_warning(NULL, s->catalog.fallback.message);
-    bool ok = !s->is_fork || (redo_run(replay, &redo, &replayed, s->error) && replay_save(replay));
+    bool ok = true;
+    if (s->is_fork || s->plan.recovery_target.index > 0) /* a standby waits at a gap */
+        ok =
+            (redo_run(replay, &redo, &replayed, s->error) || (!s->is_fork && replayed.is_broken)) &&
+            replay_save(replay);
     *ret_applied = replay_state(replay)->applied;
     replay_close(replay);
     return ok;
@@ -108,8 +112,9 @@ struct lineage_pos initial_copy_newest_base(const struct catalog *c)
 {
     struct timeline_record timeline;
     struct error ignored;
-    struct lineage_pos base = { .pos = c->bases[c->base_count - 1].pos };
-    if (fetch_timeline(c->repository, &c->timeline.id, &timeline, &ignored) == FETCH_OK)
+    const struct base *newest = &c->bases[c->base_count - 1];
+    struct lineage_pos base = { .pos = newest->pos };
+    if (fetch_timeline(c->repository, &newest->timeline, &timeline, &ignored) == FETCH_OK)
         base.id = timeline_lineage(&timeline);
     return base;
 }
@@ -121,7 +126,7 @@ static bool base_check(struct copy *s, struct lineage_pos *ret_base)
            error_set(s->error,
                      "the newest base backup, of timeline %s, is not later than this standby's "
                      "data: repair the repository, or move the data directory aside to accept it",
-                     s->catalog.timeline.id.name);
+                     s->plan.base->timeline.name);
 }
 
 /* A member that has lost its disk starts as a standby too, and has to get back to its cluster. */
@@ -138,6 +143,17 @@ static bool fault_check(struct copy *s)
         if (heartbeat_has_member_at(&heartbeat, own->urls[i]))
             return true;
     return error_set(s->error, "cannot add a standby: %s", fault.message);
+}
+
+/* A standby reads each timeline from its fork on, so the copy includes any earlier entries that
+ * only the child has archived. It stops at a restore, whose members only a base backup has. */
+static struct recovery_target standby_target(const struct catalog *c)
+{
+    struct recovery_target target = { .kind = RECOVERY_TARGET_ENTRY };
+    for (size_t i = c->ancestor_count; i-- > 0 && !timeline_begins_restore(&c->ancestors[i].child);)
+        if (c->ancestors[i].child.begin_index < c->ancestors[i].last.index)
+            target.index = c->ancestors[i].last.index;
+    return target;
 }
 
 bool initial_copy_has_no_source(const struct initial_copy_options *options)
@@ -160,6 +176,7 @@ bool initial_copy_standby(const struct initial_copy_options *options, struct lin
     ok = ok && trust_check(s.handles[0], error);
     if (ok) {
         s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
+        s.plan.recovery_target = standby_target(&s.catalog);
         ok = base_check(&s, ret_made) && directory_make(&s);
     }
     *ret_can_retry |= !ok && had_outage(&s);
@@ -191,8 +208,7 @@ bool initial_copy_fork(const struct initial_copy_options *options, const char *t
     struct recovery_target target;
     bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], error) &&
               recovery_target_find(&s, text, now_ms, &target) &&
-              plan_make(&s.catalog, &target, &s.plan, error) &&
-              plan_check_timeline(&s.catalog, &target, error) && directory_make(&s);
+              plan_make(&s.catalog, &target, &s.plan, error) && directory_make(&s);
     *ret_can_retry = !ok && had_outage(&s);
     copy_done(&s);
     return ok;

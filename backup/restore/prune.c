@@ -30,6 +30,10 @@ struct prune {
     uint64_t end_ms;        /* of the window */
     uint64_t stored_end_ms; /* when the store received the newest file; 0: unknown or ignored */
     uint64_t fork_index; /* where the current timeline's history leaves this one; 0: it does not */
+    bool has_parent;
+    uint64_t begin_ms; /* of the window */
+    uint64_t
+        lead_in_index;   /* restore points need the log before the first base backup up to here */
     uint64_t base_bytes; /* of the expired base backups */
     struct expired_log expired;
     struct error *error;
@@ -53,6 +57,22 @@ static void progress_show(const struct prune *p, const char *what, uint64_t byte
 }
 
 /* ---- preconditions ---- */
+
+/* A timeline without a base backup has nothing that could expire, and the repository may be too
+ * full for it to get one, so the ancestor that it depends on is pruned instead. */
+static bool timeline_choose(struct prune *p)
+{
+    struct catalog *c = p->catalog;
+    struct timeline_record record;
+    if (c->ancestor_count > 0 && c->is_chosen)
+        return error_set(p->error, "nothing is removed: timeline %s has no base backup of its own",
+                         c->timeline.id.name);
+    if (c->ancestor_count > 0 && !catalog_switch_to(c, c->bases[c->base_count - 1].timeline))
+        return catalog_failed(p);
+    enum fetch_err err = fetch_timeline(c->repository, &c->timeline.id, &record, p->error);
+    p->has_parent = err == FETCH_OK && record.parent_index > 0;
+    return err != FETCH_FAILED;
+}
 
 /* Retention and removal both go by position, so a duplicate could be kept and removed at once. */
 static bool order_check(struct prune *p)
@@ -163,9 +183,11 @@ static bool fork_find(struct prune *p)
     if (!timelines_head(c->repository, c->timeline.id.cluster_id, &head, p->error))
         return false;
     struct timeline_record *t = &head.current;
+    uint64_t index = UINT64_MAX;
     while (err == FETCH_OK && timeline_number(&t->id) > timeline_number(&c->timeline.id)) {
+        index = min_u64(index, t->parent_index);
         if (strcmp(t->parent.text, timeline_id_text(&c->timeline.id).text) == 0) {
-            p->fork_index = t->parent_index;
+            p->fork_index = index;
             p->end_ms = min_u64(p->end_ms, t->began_ms);
             return true;
         }
@@ -235,7 +257,7 @@ static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t 
 }
 
 /* Finds the last entry that a restore point needs. One at a base backup needs no log, and one
- * before the first base backup cannot be restored (0). */
+ * before the first base backup can only be restored from an ancestor (otherwise 0). */
 static bool restore_point_index_find(struct prune *p, const struct restore_point *restore_point,
                                      uint64_t *ret_index)
 {
@@ -247,7 +269,9 @@ static bool restore_point_index_find(struct prune *p, const struct restore_point
     while (i > 0 && c->bases[i - 1].revision > restore_point->revision)
         i--;
     *ret_index = i > 0 ? c->bases[i - 1].pos.index : 0;
-    return i == 0 || c->bases[i - 1].revision == restore_point->revision ||
+    if (i == 0)
+        return !p->has_parent || index_find(p, 0, restore_point->revision, ret_index);
+    return c->bases[i - 1].revision == restore_point->revision ||
            index_find(p, i - 1, restore_point->revision, ret_index);
 }
 
@@ -263,6 +287,9 @@ static bool restore_points_find(struct prune *p)
         ok = restore_point_index_find(p, &restore_points[i], &p->restore_points[i].index);
     if (ok)
         p->restore_points[p->restore_point_count].index = p->fork_index;
+    for (size_t i = 0; ok && i <= p->restore_point_count; i++)
+        if (p->restore_points[i].index < p->catalog->bases[0].pos.index)
+            p->lead_in_index = max_u64(p->lead_in_index, p->restore_points[i].index);
     free(restore_points);
     return ok;
 }
@@ -291,6 +318,7 @@ static bool retention_apply(struct prune *p, uint64_t end_ms)
                         end_ms - p->incident_ms >= rules.window_ms;
     if (p->result.is_held)
         rules.window_ms = end_ms - p->incident_ms + 1;
+    p->begin_ms = end_ms - min_u64(rules.window_ms, end_ms);
     for (;;) { /* each round but the last corrects the time of one base backup */
         struct timestamps_before before;
         size_t first = 0;
@@ -459,15 +487,23 @@ static void on_log_progress(void *owner, uint64_t bytes, uint64_t total)
     progress_show(owner, "log", bytes, total);
 }
 
-/* The log before the oldest readable base backup may belong to an unreadable one, which the window
- * or a restore point needs. */
-static bool expired_log_find(struct prune *p)
+/* Returns how much of the log before the oldest readable base backup is kept. The window or a
+ * restore point may reach it from an unreadable one, or from one of an ancestor. */
+static uint64_t kept_index_of(const struct prune *p)
 {
     const struct catalog *c = p->catalog;
     bool has_unreadable = c->cold_index > 0 || error_is_set(&c->damaged);
+    if (has_unreadable || (p->has_parent && p->bases[0].wall_ms > p->begin_ms))
+        return c->bases[0].pos.index;
+    return p->has_parent ? p->lead_in_index : 0;
+}
+
+static bool expired_log_find(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
     p->expired = (struct expired_log){ .catalog = c,
                                        .bases = p->bases,
-                                       .kept_index = has_unreadable ? c->bases[0].pos.index : 0,
+                                       .kept_index = kept_index_of(p),
                                        .progress = on_log_progress,
                                        .owner = p,
                                        .follows_expired = calloc(c->base_count, sizeof(bool)) };
@@ -615,12 +651,13 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
                struct error *error)
 {
     struct prune p = { .options = options, .catalog = options->catalog, .error = error };
+    bool ok = timeline_choose(&p);
     p.catalog->stops_at_cold = true;
-    bool ok = (catalog_extend_bases(p.catalog, CATALOG_ALL) || catalog_failed(&p)) &&
-              order_check(&p) && policy_find(&p) && policy_save(&p, REPOSITORY_E_FULL) &&
-              end_find(&p) && fork_find(&p) && incident_find(&p, &p.incident_ms) &&
-              restore_points_find(&p) && retention_decide(&p) && expired_log_find(&p) &&
-              replacements_verify(&p) && inputs_recheck(&p);
+    ok = ok && (catalog_extend_bases(p.catalog, CATALOG_ALL) || catalog_failed(&p)) &&
+         order_check(&p) && policy_find(&p) && policy_save(&p, REPOSITORY_E_FULL) && end_find(&p) &&
+         fork_find(&p) && incident_find(&p, &p.incident_ms) && restore_points_find(&p) &&
+         retention_decide(&p) && expired_log_find(&p) && replacements_verify(&p) &&
+         inputs_recheck(&p);
     ok = ok && series_prune(&p, "base", base_file_prune, &(struct base_scan){ 0 }) &&
          log_remove(&p) &&
          series_prune(&p, "verifications", verification_prune, &(struct verification_scan){ 0 }) &&

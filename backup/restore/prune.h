@@ -12,6 +12,8 @@
  * Any node may prune, without a lock. The policy is recorded before anything is removed, and binds
  * other pruners and later timelines. A base backup must be old enough by the clocks of the cluster,
  * of the pruner and of the store. The window of a superseded timeline ends where it was superseded.
+ * The last base backup before that fork and the log up to it always stay, since the child's log
+ * continues them.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Errors:   false, with a message in `error`. Anything already removed was not needed. */

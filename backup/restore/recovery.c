@@ -8,7 +8,7 @@
  * 2 to 5.
  *
  *   1. The caller finds the timeline that contains the target (recovery_target.c), and a base
- *      backup at or before the target (plan_make in redo.c).
+ *      backup at or before the target (plan_make in redo.c), which may be an ancestor's.
  *   2. That base backup is loaded into a new store in the directory member.next (replay.c). If it
  *      is damaged, an older one and the log in between take its place (fallback.c).
  *   3. The log is applied up to the target, and the state is compared with the hashes that the
@@ -57,10 +57,20 @@ static void on_log_progress(void *owner, uint64_t bytes)
         o->progress(o->owner, true, bytes, o->plan->log_bytes);
 }
 
+/* Whether the cluster was fenced in favour of a later timeline of the catalog's history. */
+static bool has_successor(const struct catalog *c, const struct fence *fence)
+{
+    for (size_t i = 0; i < c->ancestor_count && c->ancestors[i].last.index >= fence->index; i++)
+        if (!c->ancestors[i].child.continues)
+            return true;
+    return false;
+}
+
 bool recovery_check_fence(const struct catalog *c, const struct recovery_target *target,
                           const struct succession *replayed, struct error *error)
 {
-    if (replayed->fence.index == 0 || target->kind != RECOVERY_TARGET_LATEST || c->is_chosen)
+    if (replayed->fence.index == 0 || target->kind != RECOVERY_TARGET_LATEST || c->is_chosen ||
+        has_successor(c, &replayed->fence))
         return true;
     return error_set(
         error,
@@ -68,6 +78,15 @@ bool recovery_check_fence(const struct catalog *c, const struct recovery_target 
         "switched over, so later writes may exist elsewhere. Restore from its successor's "
         "repository or, to accept the loss of those writes, add --timeline %s",
         c->timeline.id.name);
+}
+
+/* The bumps in the log count, so that the result is the same from any base backup. */
+static uint64_t bump_of(const struct recovery_options *o, const struct replay *replay)
+{
+    uint64_t raised = (uint64_t)(replay_state(replay)->revision - o->plan->base->revision);
+    raised -= raised % SUCCESSION_REVISION_BUMP;
+    return o->is_bump_from_base && raised < o->bump_revisions ? o->bump_revisions - raised
+                                                              : o->bump_revisions;
 }
 
 static bool cluster_keep(const struct recovery_options *o, struct directory *d,
@@ -81,7 +100,7 @@ static bool cluster_keep(const struct recovery_options *o, struct directory *d,
     const struct membership_member *own = membership_by_peer_urls(&kept, o->own_peer);
     if (ok && own && own->roles == RAFT_VOTER)
         ok = directory_set_members(d, &kept, own->id) &&
-             replay_create_cluster(replay, &kept, o->bump_revisions);
+             replay_create_cluster(replay, &kept, bump_of(o, replay));
     membership_done(&kept);
     return ok;
 }
@@ -118,10 +137,11 @@ static bool store_make(const struct recovery_options *o, struct directory *d,
     if (ok) {
         result->is_fenced = replay_succession(replay)->fence.index != 0;
         result->restored_revision = replay_state(replay)->revision;
+        result->lineage = replay_succession(replay)->lineage;
         result->wall_ms = replayed.wall_ms;
         result->entries = replayed.entries;
         ok = o->own_peer ? cluster_keep(o, d, replay)
-                         : replay_create_cluster(replay, &d->members, o->bump_revisions);
+                         : replay_create_cluster(replay, &d->members, bump_of(o, replay));
         result->revision = replay_state(replay)->revision;
         *ret_applied = replay_state(replay)->applied;
     }

@@ -22,6 +22,7 @@ struct recovery_options {
     size_t handle_count;
     const struct plan *plan;
     uint64_t bump_revisions;
+    bool is_bump_from_base; /* catalog_bump_find has computed it */
     /* If not NULL, the cluster keeps the archived membership (membership_restored) instead of
      * taking one from the flags, and this member is the voter with one of these peer URLs. */
     const struct membership_urls *own_peer;
@@ -38,6 +39,7 @@ struct recovery_result {
     int64_t revision;          /* at which the new cluster starts */
     uint64_t wall_ms;          /* of the last applied entry; 0: none after the base backup */
     uint64_t entries;          /* log entries applied */
+    struct lineage lineage;    /* of the restored state */
     bool is_fenced;            /* the cluster was fenced at the recovery target */
 };
 

@@ -60,16 +60,12 @@ bool recovery_target_follows(const struct recovery_target *target, const struct 
     return false;
 }
 
-/* What a restore undid was the cluster's real state until then, and its revisions are never reused,
- * so it remains a valid target. If the restore is stamped in the future, its clock was wrong, and
- * any time may be later than it. */
-static void fork_record(struct recovery_target *target, const struct timeline_record *child)
+static bool is_in_catalog(const struct recovery_target *target, const struct catalog *c)
 {
-    bool is_restore = !child->continues && child->reason == EPOCH_RESTORE;
-    bool is_future = target->now_ms > 0 && timestamps_go_back(child->began_ms, target->now_ms);
-    bool is_earlier =
-        target->kind != RECOVERY_TARGET_TIME || (target->wall_ms < child->began_ms && !is_future);
-    target->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
+    if (c->base_count == 0)
+        return false;
+    return target->kind == RECOVERY_TARGET_TIME ? timestamps_timeline_has(c, target->wall_ms)
+                                                : recovery_target_follows(target, &c->bases[0]);
 }
 
 bool recovery_target_load(const struct recovery_target *target, struct catalog *c)
@@ -90,40 +86,57 @@ bool recovery_target_load(const struct recovery_target *target, struct catalog *
         horizon.index = target->index;
         break;
     }
-    if (target->fork_index > 0 && target->fork_index < horizon.index)
-        horizon.index = target->fork_index;
-    return catalog_extend(c, horizon);
+    return catalog_extend(c, horizon) && (is_in_catalog(target, c) || catalog_inherit(c)) &&
+           (c->base_count > 0 ||
+            error_set(c->error,
+                      "timeline %s has no readable base backup, and inherits none: choose an "
+                      "earlier one with --timeline",
+                      c->timeline.id.name));
 }
 
-static bool is_in_timeline(const struct recovery_target *target, const struct catalog *c)
+/* If the restore is stamped in the future, its clock was wrong, and any time may be later than it.
+ */
+static bool precedes(const struct recovery_target *target, const struct timeline_record *restore)
 {
-    return target->kind == RECOVERY_TARGET_TIME ? timestamps_timeline_has(c, target->wall_ms)
-                                                : recovery_target_follows(target, &c->bases[0]);
+    bool is_future = target->now_ms > 0 && timestamps_go_back(restore->began_ms, target->now_ms);
+    if (target->kind == RECOVERY_TARGET_TIME)
+        return target->wall_ms < restore->began_ms && !is_future;
+    return target->kind == RECOVERY_TARGET_REVISION && target->revision < restore->first_revision;
 }
 
-bool recovery_target_timeline_find(struct recovery_target *target, struct catalog *c)
+/* Returns the last restore between the target and the base backups after it, or NULL. */
+static const struct timeline_record *later_restore_find(const struct recovery_target *target,
+                                                        const struct catalog *c)
 {
-    uint64_t index;
-    bool found = true;
-    if (target->kind != RECOVERY_TARGET_LATEST &&
-        strcmp(c->first_newer.parent.text, timeline_id_text(&c->timeline.id).text) == 0)
-        fork_record(target, &c->first_newer);
-    if (!recovery_target_load(target, c))
-        return false;
-    if (target->kind == RECOVERY_TARGET_RESTORE_POINT)
-        return true; /* on another timeline, its index would name another entry */
-    while (found && !c->is_chosen && !is_in_timeline(target, c)) {
-        struct timeline_record child;
-        bool is_undone = false;
-        if (fetch_timeline(c->repository, &c->timeline.id, &child, c->error) != FETCH_OK)
-            return false;
-        fork_record(target, &child);
-        if ((target->fork_index == 0 && !catalog_open_undone(c, &child, &is_undone)) ||
-            (!is_undone && !catalog_open_parent(c, &index, &found)) ||
-            !recovery_target_load(target, c))
+    uint64_t base_index = 0;
+    for (size_t i = 0; i < c->base_count && recovery_target_follows(target, &c->bases[i]); i++)
+        base_index = c->bases[i].pos.index;
+    for (size_t i = 0; i < c->ancestor_count && c->ancestors[i].last.index >= base_index; i++)
+        if (timeline_begins_restore(&c->ancestors[i].child) &&
+            precedes(target, &c->ancestors[i].child))
+            return &c->ancestors[i].child;
+    return nullptr;
+}
+
+/* Switches to the timeline that was current before this one. */
+static bool predecessor_open(struct catalog *c, struct timeline_record timeline, bool *ret_found)
+{
+    return catalog_open_undone(c, &timeline, ret_found) &&
+           (*ret_found || catalog_open_parent(c, &timeline, ret_found));
+}
+
+/* What a restore undid was the cluster's real state until then, and its revisions are never reused,
+ * so it remains a valid target. Timeline numbers decrease with each round. */
+bool recovery_target_timeline_find(const struct recovery_target *target, struct catalog *c)
+{
+    for (bool found; recovery_target_load(target, c);) {
+        const struct timeline_record *restore = later_restore_find(target, c);
+        if (!restore || c->is_chosen)
+            return true;
+        if (!predecessor_open(c, *restore, &found))
             return false;
     }
-    return true;
+    return false;
 }
 
 /* Reads only the named restore point, so that damage to another one does not matter. */
@@ -151,14 +164,12 @@ static bool restore_point_lookup(const char *name, const struct catalog *c,
 
 bool recovery_target_timeline_previous(struct catalog *c, bool *ret_found)
 {
-    uint64_t index;
     struct timeline_record timeline;
     *ret_found = false;
     if (c->is_chosen)
         return true;
     return fetch_timeline(c->repository, &c->timeline.id, &timeline, c->error) == FETCH_OK &&
-           catalog_open_undone(c, &timeline, ret_found) &&
-           (*ret_found || catalog_open_parent_any(c, &index, ret_found));
+           predecessor_open(c, timeline, ret_found);
 }
 
 bool recovery_target_restore_point_find(const char *name, struct catalog *c,
@@ -170,10 +181,6 @@ bool recovery_target_restore_point_find(const char *name, struct catalog *c,
         if (!restore_point_lookup(name, c, ret_target) ||
             (ret_target->revision == 0 && !recovery_target_timeline_previous(c, &found)))
             return false;
-    if (found && c->base_count == 0)
-        return error_set(c->error,
-                         "restore point %.64s is on timeline %s, which has no readable base backup",
-                         name, c->timeline.id.name);
     return found ? recovery_target_load(ret_target, c)
                  : error_set(
                        c->error,

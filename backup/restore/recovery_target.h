@@ -25,9 +25,6 @@ struct recovery_target {
     uint64_t now_ms;  /* when that time was specified; 0: unknown */
     int64_t revision;
     uint64_t index; /* of the log entry */
-    /* If nonzero, a child timeline forks off after this entry, so a replay of the parent fails
-     * unless it reaches the target by then (redo.h). */
-    uint64_t fork_index;
     bool is_unsigned; /* it comes from a restore point that is not authentic (restore_point.h) */
 };
 
@@ -42,12 +39,13 @@ bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_ta
 /* Whether the target is at or after this base backup. */
 bool recovery_target_follows(const struct recovery_target *target, const struct base *base);
 
-/* Extends the catalog to the base backup before the target, if its timeline has one. */
+/* Extends the catalog to the base backup before the target, which may be an ancestor's. */
 bool recovery_target_load(const struct recovery_target *target, struct catalog *c) MUST_USE;
 
-/* Likewise, but on the timeline that contains the target, which may be an ancestor. Sets
- * target->fork_index if that timeline ends in a fork. */
-bool recovery_target_timeline_find(struct recovery_target *target, struct catalog *c) MUST_USE;
+/* Likewise, but a target that precedes a restore is sought on the timeline that was current then.
+ */
+bool recovery_target_timeline_find(const struct recovery_target *target, struct catalog *c)
+    MUST_USE;
 
 /* Likewise, for the restore point of this name. */
 bool recovery_target_restore_point_find(const char *name, struct catalog *c,

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "backup/format/tail.h"
-#include "backup/format/timelines.h"
 #include "backup/restore/timestamps.h"
 #include "backup/restore/wait.h"
 #include "base/assert.h"
@@ -50,8 +49,7 @@ bool plan_make(const struct catalog *c, const struct recovery_target *target, st
     char extent[EXTENT_TEXT_BYTES];
     struct plan plan = { .recovery_target = *target, .end = catalog_end(c) };
     for (size_t i = 0; i < c->base_count && recovery_target_follows(target, &c->bases[i]); i++)
-        if (target->fork_index == 0 || c->bases[i].pos.index <= target->fork_index)
-            plan.base = &c->bases[i];
+        plan.base = &c->bases[i];
     if (plan.base == NULL && target->kind == RECOVERY_TARGET_TIME &&
         timestamps_timeline_has(c, target->wall_ms))
         plan.base = &c->bases[0];
@@ -68,32 +66,19 @@ bool plan_make(const struct catalog *c, const struct recovery_target *target, st
     return true;
 }
 
-bool plan_check_timeline(const struct catalog *c, const struct recovery_target *target,
-                         struct error *error)
-{
-    char time[TIME_SPEC_TEXT_BYTES];
-    if (target->kind == RECOVERY_TARGET_REVISION || target->kind == RECOVERY_TARGET_RESTORE_POINT ||
-        c->newer.name[0] == '\0')
-        return true;
-    if (target->kind == RECOVERY_TARGET_TIME && target->wall_ms < c->first_newer.began_ms)
-        return true;
-    return error_set(
-        error,
-        "the cluster started a new timeline at %s, which has no base backup yet. If it is still "
-        "running, try again in a few minutes; otherwise give `holdfastctl restore` --timeline %s "
-        "to restore the previous timeline (for a fork, choose an earlier time)",
-        time_spec_format(c->first_newer.began_ms, time), c->timeline.id.name);
-}
-
 bool plan_check_repeatable(const struct catalog *c, const struct plan *plan, struct error *error)
 {
-    const struct timeline_record *newer = &c->first_newer;
-    struct timeline_end end = { .is_empty = false };
-    if (c->newer.name[0] != '\0' && strcmp(c->newer.name, newer->id.name) == 0 &&
-        newer->reason == EPOCH_RESTORE && newer->parent_index == plan->end.index &&
-        !timelines_end_find(c->repository, newer, &end, error))
-        return false;
-    return end.is_empty || plan_check_timeline(c, &plan->recovery_target, error);
+    for (size_t i = 0; i < c->ancestor_count && plan->end.index <= c->ancestors[i].last.index;
+         i++) {
+        const struct timeline_record *child = &c->ancestors[i].child;
+        if (child->parent_index != plan->end.index ||
+            !(child->continues || child->reason == EPOCH_RESTORE))
+            return error_set(error,
+                             "%s has archived nothing yet. If its cluster is gone for good, run "
+                             "`holdfastctl restore` for each member",
+                             timeline_summarize(child).text);
+    }
+    return true;
 }
 
 void plan_warn(const struct catalog *c, const struct plan *plan,
@@ -137,14 +122,14 @@ struct reader {
 static void reader_run(struct io_job *job)
 {
     struct reader *r = LIST_ENTRY(job, struct reader, job);
-    const struct catalog *c = r->options->catalog;
+    const struct timeline_id *id = catalog_timeline_of(r->options->catalog, r->file);
     r->err = FETCH_DAMAGED;
     if (r->options->recovery_target.kind == RECOVERY_TARGET_TIME) /* for time_track_applied */
-        r->err = fetch_log(r->repository, &c->timeline.id, r->file, &r->segment, &r->entries,
-                           &r->size, &r->error);
+        r->err =
+            fetch_log(r->repository, id, r->file, &r->segment, &r->entries, &r->size, &r->error);
     if (r->err == FETCH_DAMAGED)
-        r->err = fetch_log_from(r->repository, &c->timeline.id, r->file, r->from_index, &r->segment,
-                                &r->entries, &r->size, &r->error);
+        r->err = fetch_log_from(r->repository, id, r->file, r->from_index, &r->segment, &r->entries,
+                                &r->size, &r->error);
 }
 
 static void reader_done(struct io_job *job)
@@ -202,6 +187,7 @@ struct redo {
     struct redo_result result;
     uint64_t checksum; /* of the log so far; 0: unknown */
     bool has_checksum;
+    const struct catalog_ancestor *ancestor; /* that the current log file belongs to; NULL: none */
     bool is_over;
     uint64_t done_bytes;
     size_t state;            /* the next base backup in the catalog */
@@ -304,19 +290,44 @@ static void time_track_applied(struct redo *p, uint64_t wall_ms)
     time_track(p, wall_ms);
 }
 
+/* Call before each entry. If that is the first after a fork, the state must be the one that the
+ * child began with. */
+static bool fork_cross(struct redo *p, const struct entry_header *header)
+{
+    struct error what;
+    const struct raft_pos at = replay_state(p->replay)->applied;
+    const struct catalog_ancestor *parent = catalog_ancestor_at(p->options->catalog, at.index);
+    if (!parent || parent->child.parent_index != at.index)
+        return true;
+    const struct timeline_record *child = &parent->child;
+    if (child->parent_term != 0 && child->parent_term != at.term) {
+        error_set(&what, "timeline %s does not continue entry %" PRIu64 " of timeline %s",
+                  child->id.name, at.index, parent->id.name);
+        return fail_broken_log(p, what.message);
+    }
+    if (child->parent_hash != 0 && !replay_check(p->replay, child->parent_hash))
+        return false;
+    /* The record's first revision may include a later bump, which is in the log. */
+    return header->pos.index == at.index + 1 ||
+           replay_restore(p->replay,
+                          p->revision_before > 0 ? p->revision_before : child->first_revision);
+}
+
 static bool entry_redo(struct redo *p, const struct entry_header *header, struct slice payload)
 {
+    if (p->ancestor && !catalog_is_inherited(p->ancestor, header->pos))
+        return true;
     if (header->pos.index <= replay_state(p->replay)->applied.index) {
         time_track_applied(p, header->wall_ms);
         return true; /* already in the base backup */
     }
-    uint64_t fork_index = p->options->recovery_target.fork_index;
-    p->is_over =
-        is_past_recovery_target(p, header) || (fork_index > 0 && header->pos.index > fork_index);
+    p->is_over = is_past_recovery_target(p, header);
     if (p->is_over) {
         p->next_ms = header->wall_ms;
         return true;
     }
+    if (!fork_cross(p, header))
+        return false;
     if (p->sources != NULL && p->source_count == 0)
         replay_keep_history(p->replay); /* until changes_report has read it */
     int64_t before = replay_state(p->replay)->revision;
@@ -417,12 +428,15 @@ static bool recovery_target_is_reached(const struct redo *p)
 static bool segment_redo(struct redo *p, const struct segment *segment, struct slice entries)
 {
     char what[REPOSITORY_NAME_BYTES_MAX + 64];
+    const struct catalog *c = p->options->catalog;
     uint64_t next = replay_state(p->replay)->applied.index + 1;
-    if (segment->last.index < next)
+    if (segment->last.index < next || (p->ancestor && p->ancestor->last.index < next))
         return true; /* covered by the base backup or an earlier, larger file */
+    next += catalog_has_restore_at(c, next);
     if (segment->first_index > next) {
+        const struct catalog_ancestor *owner = catalog_ancestor_at(c, next);
         snprintf(what, sizeof what, "%s: the file is missing",
-                 path_segment(&segment->timeline, next).text);
+                 path_segment(owner ? &owner->id : &c->timeline.id, next).text);
         return fail_broken_log(p, what);
     }
     if (!chain_check(p, segment, entries))
@@ -437,7 +451,8 @@ static bool segment_redo(struct redo *p, const struct segment *segment, struct s
     bool ok = entries_redo(p, entries) && changes_report(p);
     free(p->sources);
     p->sources = NULL;
-    if (!ok || p->is_over || segment->state_hash == 0)
+    if (!ok || p->is_over || segment->state_hash == 0 ||
+        replay_state(p->replay)->applied.index != segment->last.index)
         return ok;
     return replay_check(p->replay, segment->state_hash);
 }
@@ -445,7 +460,7 @@ static bool segment_redo(struct redo *p, const struct segment *segment, struct s
 /* Applies the intact start of a damaged bundle. The log has a gap after that. */
 static bool damaged_redo(struct redo *p, const struct reader *got)
 {
-    const struct timeline_id *timeline = &p->options->catalog->timeline.id;
+    const struct timeline_id *timeline = catalog_timeline_of(p->options->catalog, got->file);
     struct segment segment;
     uint8_t *entries;
     size_t size;
@@ -456,6 +471,8 @@ static bool damaged_redo(struct redo *p, const struct reader *got)
         if (!ok || p->is_over || recovery_target_is_reached(p))
             return ok;
     }
+    if (p->ancestor && replay_state(p->replay)->applied.index >= p->ancestor->last.index)
+        return true; /* the damage is after the fork */
     return fail_broken_log(p, got->error.message);
 }
 
@@ -464,6 +481,9 @@ static bool damaged_redo(struct redo *p, const struct reader *got)
 static bool file_redo(struct redo *p, const struct reader *got)
 {
     uint64_t index = replay_state(p->replay)->applied.index;
+    const struct catalog_ancestor *ancestor = catalog_ancestor_of(p->options->catalog, got->file);
+    p->has_checksum &= ancestor == p->ancestor; /* each timeline has a chain of its own */
+    p->ancestor = ancestor;
     switch (got->err) {
     case FETCH_OK:
         return segment_redo(p, &got->segment, slice_of(got->entries, got->size));
@@ -502,6 +522,8 @@ static bool files_redo(struct redo *p, struct reader *readers, size_t reader_cou
         ok = file_redo(p, &got);
         if (got.err == FETCH_OK)
             free(got.entries);
+        else if (ok && !p->is_stale)
+            reader_begin(reader, at + reader_count);
         p->done_bytes += c->segments[at].bytes;
         if (p->options->progress != NULL)
             p->options->progress(p->options->owner, p->done_bytes);
@@ -549,6 +571,7 @@ static bool tails_redo(struct redo *p)
     const struct catalog *c = p->options->catalog;
     struct segment end = c->last;
     struct tails tails;
+    p->ancestor = nullptr;
     if (!tails_list(c->repository, &c->timeline.id, &tails, p->error))
         return false;
     if (!tails_next(&tails, end.last.index)) /* it may follow a base backup instead */
@@ -567,6 +590,22 @@ static bool tails_redo(struct redo *p)
     return !p->result.is_broken || error_set(p->error, "%s", why);
 }
 
+/* The last entry has bumped the revision past the target. */
+static bool fail_skipped_revision(struct redo *p)
+{
+    const struct catalog *c = p->options->catalog;
+    size_t i = 0;
+    while (i < c->ancestor_count &&
+           c->ancestors[i].last.index >= replay_state(p->replay)->applied.index)
+        i++;
+    error_set(p->error, "the history of timeline %s skips revision %" PRId64, c->timeline.id.name,
+              p->options->recovery_target.revision);
+    if (i < c->ancestor_count)
+        error_append(p->error, "; if the superseded cluster wrote it, add --timeline %s",
+                     c->ancestors[i].id.name);
+    return false;
+}
+
 /* A replay that has run out of files has not necessarily reached its target. */
 static bool end_check(struct redo *p)
 {
@@ -576,6 +615,9 @@ static bool end_check(struct redo *p)
     uint64_t max_index = p->options->catalog->max_index;
     if (target->kind == RECOVERY_TARGET_REVISION && state->revision < target->revision)
         return error_set(p->error, "the archive ends at revision %" PRId64, state->revision);
+    if (target->kind == RECOVERY_TARGET_REVISION && state->revision > target->revision &&
+        p->result.entries > 0)
+        return fail_skipped_revision(p);
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT && !recovery_target_is_reached(p) &&
         !p->is_over)
         return fail_broken_log(p, "the log ends before the restore point");
@@ -600,22 +642,6 @@ static bool end_check(struct redo *p)
              " were archived, but are missing or damaged",
              state->applied.index + 1, max_index);
     return fail_broken_log(p, what);
-}
-
-/* Only a later entry before the fork proves that a time precedes every change of the child. */
-static bool fork_check(struct redo *p)
-{
-    const struct recovery_target *target = &p->options->recovery_target;
-    const struct machine_state *state = replay_state(p->replay);
-    if (target->fork_index == 0 || recovery_target_is_reached(p) ||
-        (p->is_over && state->applied.index < target->fork_index))
-        return true;
-    const char *name = p->options->catalog->timeline.id.name;
-    return error_set(p->error,
-                     "cannot restore a point between revision %" PRId64 " of timeline %s and the "
-                     "first base backup of the next timeline: use --revision %" PRId64
-                     ", choose a later point, or read only the old timeline with --timeline %s",
-                     state->revision, name, state->revision, name);
 }
 
 /* ---- times ---- */
@@ -653,12 +679,9 @@ static bool fail_ambiguous_time(struct redo *p, uint64_t last_index)
     char time[TIME_SPEC_TEXT_BYTES];
     struct redo_result replayed;
     struct redo_options options = *p->options;
-    uint64_t fork_index = options.recovery_target.fork_index;
     time_spec_format(options.recovery_target.wall_ms, time);
-    options.recovery_target = (struct recovery_target){
-        .kind = RECOVERY_TARGET_ENTRY,
-        .index = fork_index > 0 && fork_index < last_index ? fork_index : last_index,
-    };
+    options.recovery_target =
+        (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = last_index };
     options.progress = NULL;
     options.on_change = NULL;
     if (!redo_run(p->replay, &options, &replayed, p->error) && !replayed.is_broken)
@@ -697,7 +720,7 @@ bool redo_run(struct replay *replay, const struct redo_options *options,
     arena_init(&p.arena, CHANGES_ARENA_BYTES_MAX);
     bool is_time = options->recovery_target.kind == RECOVERY_TARGET_TIME;
     bool ok = (!is_time || time_begin(&p)) && log_redo(&p, readers, reader_count) &&
-              fork_check(&p) && end_check(&p) && (!is_time || time_check(&p)) &&
+              end_check(&p) && (!is_time || time_check(&p)) &&
               (!options->with_uncommitted || tails_redo(&p));
     arena_done(&p.arena);
     *ret_result = p.result;

@@ -6,8 +6,11 @@
  *
  * No reader succeeds with less than was requested. redo_run fails if it stops short of both its
  * target and the last entry that the catalog has ever seen, and a catalog fails at each of its
- * limits. redo_run also fails if the target may lie after recovery_target.fork_index, or is a time
- * that the log's timestamps make ambiguous (timestamps.h).
+ * limits. redo_run also fails if the target is a revision that a bump has skipped, or a time that
+ * the log's timestamps make ambiguous (timestamps.h).
+ *
+ * If the catalog inherits, the replay leaves each ancestor's log at the fork, compares the state
+ * with the child's record, and continues with the child's log.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: one segment per handle, plus one.
@@ -32,13 +35,8 @@ struct plan {
 bool plan_make(const struct catalog *catalog, const struct recovery_target *target,
                struct plan *ret_plan, struct error *error) MUST_USE;
 
-/* Fails if the target lies in a newer timeline that has no base backup yet, so that this one would
- * yield superseded data. Call it before creating a cluster or a base backup from the archive. */
-bool plan_check_timeline(const struct catalog *catalog, const struct recovery_target *target,
-                         struct error *error) MUST_USE;
-
-/* Like plan_check_timeline for the latest state, but also accepts a newer timeline that has nothing
- * archived and began with a restore of that same state. Blocks. */
+/* For an automatic restore, which must continue the current timeline. Fails if the log ends before
+ * that has begun, unless it began with a restore of the same state. */
 bool plan_check_repeatable(const struct catalog *catalog, const struct plan *plan,
                            struct error *error) MUST_USE;
 

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/file_system.h"
 #include "rpc/loop/loop.h"
+#include "state/members/membership_change.h"
 #include "storage/snapshot/format.h"
 #include "storage/snapshot/switch.h"
 
@@ -373,6 +374,21 @@ bool replay_create_cluster(struct replay *r, struct membership *members, uint64_
     if (r->is_flushing && !flush_await(r))
         return false;
     return flush_begin(r, members) && flush_await(r);
+}
+
+bool replay_restore(struct replay *r, int64_t revision)
+{
+    struct membership kept;
+    int64_t before = replay_state(r)->revision;
+    membership_init(&kept);
+    bool ok =
+        (membership_restored(&r->membership, &kept) == MEMBERSHIP_OK ||
+         error_set(r->error, "out of memory")) &&
+        replay_create_cluster(r, &kept, revision > before ? (uint64_t)(revision - before) : 0) &&
+        (membership_copy(&r->membership, &kept) == MEMBERSHIP_OK ||
+         error_set(r->error, "out of memory"));
+    membership_done(&kept);
+    return ok;
 }
 
 void replay_close(struct replay *r)

@@ -65,7 +65,11 @@ struct kv_view *replay_view(struct replay *replay);
 /* Flushes everything applied so far. */
 bool replay_save(struct replay *replay) MUST_USE;
 
-/* Converts the store to that of a new cluster (machine_reset), and flushes it. Nothing can be
+/* Repeats the restore with which the next entry's cluster began: it takes one index, and raises the
+ * revision to `revision`. No log has the members that it was given, so the old ones stay. */
+bool replay_restore(struct replay *replay, int64_t revision) MUST_USE;
+
+/* Converts the store to that of a new cluster (machine_reset), and flushes it. No entry may be
  * applied afterwards. `members` inherits the witness and the bans (membership_inherit). */
 bool replay_create_cluster(struct replay *replay, struct membership *members,
                            uint64_t bump_revisions) MUST_USE;

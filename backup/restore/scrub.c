@@ -49,7 +49,8 @@ static size_t points_select(struct scrub *s, const struct catalog *c, const stru
     return count;
 }
 
-/* `base` is NULL for the span before the first base backup, in which nothing can be restored. */
+/* `base` is NULL for the span before the first base backup, of which only the restore
+ * points are checked. */
 static bool span_verify(struct scrub *s, const struct base *base)
 {
     struct base bases[2];

@@ -44,8 +44,8 @@ static void header_read(void *owner, struct repository *r, size_t number, void *
     const struct scan *s = owner;
     const struct catalog *c = s->catalog;
     struct item *file = item;
-    file->err = fetch_log_header(r, &c->timeline.id, c->segments[s->first + number].file,
-                                 &file->segment, &file->why);
+    const struct path_log log = c->segments[s->first + number].file;
+    file->err = fetch_log_header(r, catalog_timeline_of(c, log), log, &file->segment, &file->why);
 }
 
 static bool item_check(struct scan *s, const struct item *file)
@@ -106,13 +106,19 @@ static bool before_take(void *owner, size_t number, void *item)
     return true;
 }
 
-/* Scans one timeline, and adds the files that it reads to *weight. */
+static bool is_own_file(const struct catalog *c, size_t number)
+{
+    return !catalog_ancestor_of(c, c->segments[number].file);
+}
+
+/* Scans one timeline, without what it inherits, and adds the files that it reads to *weight. */
 static bool before_scan(struct scan *s, const struct worker_pool *worker_pool, size_t *weight)
 {
     const struct catalog *c = s->catalog;
     size_t last = catalog_find(c, s->index);
     size_t end = last < c->segment_count ? last + 1 : 0;
-    for (s->first = end; s->first > 0 && *weight < TIMESTAMPS_SCAN_SEGMENTS;)
+    for (s->first = end;
+         s->first > 0 && is_own_file(c, s->first - 1) && *weight < TIMESTAMPS_SCAN_SEGMENTS;)
         *weight += weight_of(c, --s->first);
     const struct worker_pool_task task = { .count = end - s->first,
                                            .item_bytes = sizeof(struct item),
@@ -183,22 +189,25 @@ static void after_read(void *owner, struct repository *r, size_t number, void *i
     const struct scan *s = owner;
     const struct catalog *c = s->catalog;
     struct item *file = item;
+    const struct path_log log = c->segments[s->first + number].file;
     header_read(owner, r, number, item);
     if (file->err == FETCH_OK && is_out_of_order(s, file->segment.wall_min_ms))
-        file->err = fetch_log(r, &c->timeline.id, c->segments[s->first + number].file,
-                              &file->segment, &file->entries, &file->size, &file->why);
+        file->err = fetch_log(r, catalog_timeline_of(c, log), log, &file->segment, &file->entries,
+                              &file->size, &file->why);
 }
 
 static bool after_take(void *owner, size_t number, void *item)
 {
-    (void)number;
     struct scan *s = owner;
+    const struct catalog_ancestor *ancestor =
+        catalog_ancestor_of(s->catalog, s->catalog->segments[s->first + number].file);
     const struct item *file = item;
     if (file->err != FETCH_OK)
         return item_check(s, file);
     for (struct slice rest = slice_of(file->entries, file->size); rest.size > 0;) {
         const struct entry_header header = entry_take(&rest);
-        if (header.pos.index <= s->index || !is_out_of_order(s, header.wall_ms))
+        if (header.pos.index <= s->index || !is_out_of_order(s, header.wall_ms) ||
+            (ancestor && !catalog_is_inherited(ancestor, header.pos)))
             continue;
         s->has_jump = true;
         if (s->back_index == 0)
@@ -257,8 +266,9 @@ bool timestamps_timeline_has(const struct catalog *c, uint64_t wall_ms)
     for (size_t step = 0; first + step < c->segment_count; step += 1 + step / 4) {
         struct segment head;
         struct error ignored;
-        if (fetch_log_header(c->repository, &c->timeline.id, c->segments[first + step].file, &head,
-                             &ignored) == FETCH_OK &&
+        const struct path_log file = c->segments[first + step].file;
+        if (fetch_log_header(c->repository, catalog_timeline_of(c, file), file, &head, &ignored) ==
+                FETCH_OK &&
             predates(base, &head, wall_ms))
             return true;
     }

@@ -20,7 +20,7 @@ REMOVED = "has been permanently removed"  # logged by the members that --force-n
 
 class Trial(Operator):
     def archives(self, site):
-        """`backup mark` waits for the log, but not for a new timeline's first base backup."""
+        """`backup mark` waits for the log, but fails at once while the archive has no base backup at all."""
         return eventually(lambda: self.mark_create(site.acked_by, self.world.auditor.ctl) or hold_for(0.5),
                           2 * SETTLE_S)
 

@@ -9,7 +9,11 @@ _Static_assert((int)LOG_READER_ENTRIES_MAX <= (int)SEGMENT_ENTRIES_MAX, "a batch
 
 bool appender_open(struct appender *a, struct node *node, struct segment end)
 {
+    struct node_digest digest;
     appender_close(a);
+    /* The first segment of a restored cluster tells a replay how far the revision was bumped. */
+    if (end.first_index == 0 && node_digest_at(node, end.last.index, &digest))
+        end.revision = digest.revision;
     *a = (struct appender){ .end = end,
                             .log = log_reader_open(node, end.last.index + 1),
                             .node = node };

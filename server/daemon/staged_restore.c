@@ -53,6 +53,7 @@ bool staged_restore_build(const struct options *flags,
         .handles = handles,
         .handle_count = WORKER_POOL_HANDLES_MAX,
         .plan = &plan,
+        .is_bump_from_base = true,
         .own_peer = own_peer,
         .ret_archived = ret_archived,
     };

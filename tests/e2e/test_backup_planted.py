@@ -36,7 +36,7 @@ def test_a_damaged_bundle_does_not_silently_truncate_a_restore(saved, backup, tm
     assert "were archived, but are missing or damaged" in output
 
 
-def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(saved, backup):
+def test_changes_at_the_start_of_a_provoked_timeline_are_read(saved, backup):
     for words in ["put", "k", "old"], ["del", "k"], ["put", "k", "current"]:
         holdfastctl(saved.endpoints, *words)
     wait_archived(saved)
@@ -45,26 +45,26 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     holdfastctl(saved.endpoints, "del", "k")
     revision = status(saved.nodes[0])["header"]["revision"]
     wait_until(lambda: len(layout.manifests(backup.root)) == 2, "no new timeline")
-    gap = f"cannot read revisions {revision} to {revision}"
     into = ["--prefix", "k", "--into", saved.endpoints]
-    undelete = ["restore", "--kubernetes-namespace", "shop", "--into", saved.endpoints]
-    assert gap in backup.ctl(*undelete, check=False)
-    for command in "history", "blame":
-        output = backup.ctl(command, "k", check=False)
-        assert gap in output and " put " in output and "Error: the list is incomplete" in output
+    wait_archived(saved)
     plan = backup.ctl("restore", *into, "--time", "latest", "--dry-run", check=False)
     assert f'no key has the prefix "k" at revision {revision};' in plan
     base_time = datetime.strptime(re.search(r"base backup of (\S+),", plan)[1], "%Y-%m-%dT%H:%M:%S.%fZ")
     time = (base_time - timedelta(milliseconds=1)).isoformat(timespec="milliseconds") + "Z"
     output = backup.ctl("restore", "--time", time, *into, check=False)
-    assert f"cannot restore a point between revision {revision - 1} " in output
+    assert f'no key has the prefix "k" at revision {revision};' in output
+    history = backup.ctl("history", "k")
+    assert history.count(" put ") == 2 and history.count(" del") == 2
     assert "Restored  1 of 1" in backup.ctl("restore", "--revision", str(revision - 1), *into)
 
+    wait_archived(saved)
+    saved.nodes[0].kill()
+    history = backup.ctl("history", "k")
     manifest, = (m for m in layout.manifests(backup.root) if old not in m.parents)
     manifest.unlink()
-    for words in (["backup", "mark", "m", "--revision", "2"], ["history", "k"], ["diff", "2", "latest"],
-                  undelete):
-        assert "started a new timeline" in backup.ctl(*words, check=False)
+    assert backup.ctl("history", "k") == history
+    for words in ["backup", "mark", "m", "--revision", str(revision)], ["diff", "2", "latest"], ["backup", "verify"]:
+        backup.ctl(*words)
 
 
 def test_a_base_backup_is_retried_if_its_manifest_is_taken(saved, backup):

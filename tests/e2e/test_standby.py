@@ -486,14 +486,14 @@ def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(arch
     assert "  key001\nunheard\n" in lost and "key019" not in lost
     assert has_value(standby, "key001", "text 1")
 
-    # While the promoted timeline has no base backup, a restore still stops at the fork.
+    # While the promoted timeline has no base backup, a restore still leaves its parent at the fork.
     change = json.loads(run([HOLDFASTCTL, "standby", "lost", "--repository", repository, "-w",
                              "json"]).stdout)[0]
     manifest = layout.manifests(root)[-1]
     hidden = manifest.rename(root.with_name("manifest"))
     output = ctl("restore", "--repository", repository, "--revision", str(change["revision"]),
                  "--data-dir", str(root.with_name("restored")), check=False)
-    assert "cannot restore a point between" in output
+    assert f"skips revision {change['revision']}; if the superseded cluster wrote it, add --timeline" in output
     hidden.rename(manifest)
 
     # A later timeline of the promoted cluster does not hide the lost write.

@@ -166,8 +166,7 @@ static bool restore_store_make(void *owner, const char *dir, const struct cipher
     s->is_metered = target.kind == RECOVERY_TARGET_LATEST;
     bool ok = source_open(s) && recovery_target_timeline_find(&target, &s->catalog) &&
               plan_make(&s->catalog, &target, &plan, &s->error) &&
-              (s->archived ? plan_check_repeatable(&s->catalog, &plan, &s->error)
-                           : plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error));
+              (!s->archived || plan_check_repeatable(&s->catalog, &plan, &s->error));
     if (ok)
         plan_warn(&s->catalog, &plan, on_warning, s);
     const struct replay_options options = {

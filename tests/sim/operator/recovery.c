@@ -108,7 +108,7 @@ static bool by_restoring(struct world *w)
     return is_working(w) || by_unfencing(w) || expect_working(w, "restore");
 }
 
-/* Only for an archive whose current timeline has no base backup, or was rolled back. */
+/* Only for an archive whose log does not lead to the current timeline, or that was rolled back. */
 static bool by_starting_over(struct world *w)
 {
     WORLD_EACH_AT (h, w, 0) {

@@ -189,8 +189,7 @@ static bool run(struct source *s, struct output *o, struct ctl_error *ret_error)
         return false;
     if (!recovery_target_load(&from, &s->catalog) || !recovery_target_load(&to, &s->catalog) ||
         !plan_make(&s->catalog, &from, &plan, &s->error) ||
-        !plan_make(&s->catalog, &to, &last, &s->error) ||
-        !plan_check_timeline(&s->catalog, &to, &s->error))
+        !plan_make(&s->catalog, &to, &last, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     source_plan_warn(s, &plan);
     error_clear(&s->catalog.damaged); /* warn only once */

@@ -49,8 +49,6 @@ static bool drill(struct source *s, struct output *o, struct damage_check *damag
     char member_dir[PATH_MAX];
     if (!target_plan(s, NULL, &plan, ret_error) || !source_scratch_make(s, ret_error))
         return false;
-    if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     snprintf(data_dir, sizeof data_dir, "%s/drill", s->scratch);
     if (!layout_member_dir(data_dir, member_dir, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);

@@ -33,11 +33,10 @@ static void manifest_check(const struct source *s, const struct timeline_id *id,
             check, (struct damage){ DEPTH_NAMES, timeline_number(id), index + 1, index + 1, 0 }, 0);
 }
 
-/* The catalog may be that of an earlier timeline. */
 void findings_begin(const struct source *s, bool is_open, struct damage_check *check)
 {
     const struct catalog *c = &s->catalog;
-    const struct timeline_id *newest = c->newer.name[0] != '\0' ? &c->newer : &c->timeline.id;
+    const struct timeline_id *newest = &c->timeline.id;
     struct timeline_record record;
     struct error ignored;
     uint32_t current = 0;
@@ -49,7 +48,7 @@ void findings_begin(const struct source *s, bool is_open, struct damage_check *c
     else if (timelines_current(s->repository, newest->cluster_id, &record, &ignored))
         current = timeline_number(&record.id);
     damage_check_begin(check, s->repository, newest->cluster_id, current, source_now_ms());
-    if (error_is_set(&c->damaged) && (c->base_count == 0 || newest == &c->newer))
+    if (error_is_set(&c->damaged) && (c->base_count == 0 || c->ancestor_count > 0))
         manifest_check(s, newest, check);
 }
 
@@ -59,17 +58,20 @@ void findings_on_replay(const struct source *s, struct damage_check *check, cons
     const struct catalog *c = &s->catalog;
     const struct recovery_target *target = &plan->recovery_target;
     uint64_t index = plan->base->pos.index + 1;
-    struct damage range = { DEPTH_REPLAY, timeline_number(&c->timeline.id), index, index, 0 };
+    struct damage range = { DEPTH_REPLAY, timeline_number(&plan->base->timeline), index, index, 0 };
     if (!ok && strstr(s->error.message, REPLAY_DIFFERS_TEXT))
         damage_found(check, range, c->bases[c->base_count - 1].pos.index);
     if (!ok || error_is_set(&c->fallback) || error_is_set(&c->damaged) || c->damaged_log_count > 0)
         return;
     if (target->kind == RECOVERY_TARGET_LATEST)
-        damage_examined_latest(check, range.timeline, DEPTH_REPLAY);
+        damage_examined_latest(check, timeline_number(&c->timeline.id), DEPTH_REPLAY);
     else if (target->kind != RECOVERY_TARGET_ENTRY)
         return; /* it may have stopped before the damage */
     range.last_index =
         target->kind == RECOVERY_TARGET_LATEST ? UINT64_MAX : max_u64(target->index, index);
+    const struct catalog_ancestor *ancestor = catalog_ancestor_at(c, index - 1);
+    if (ancestor)
+        range.last_index = min_u64(range.last_index, max_u64(ancestor->last.index, index));
     damage_examined(check, range);
 }
 

@@ -21,7 +21,6 @@ struct history {
     struct ctl *ctl;
     struct slice key;
     bool is_prefix;
-    uint64_t last_index;    /* skip the entries after this index */
     struct change *changes; /* their keys, values and users are in the arena */
     size_t count;
     size_t capacity;
@@ -70,8 +69,6 @@ static bool on_change(void *owner, const struct kv_record *record, const struct 
 {
     (void)payload;
     struct history *h = owner;
-    if (entry->pos.index > h->last_index)
-        return false;
     if (key_matches(h, record->key))
         h->is_full = !change_add(h, record, entry);
     return !h->is_full;
@@ -83,16 +80,6 @@ static int change_compare(const void *a, const void *b)
     const struct kv_record *y = &((const struct change *)b)->record;
     int order = slice_compare(x->key, y->key);
     return order != 0 ? order : (x->mod.main > y->mod.main) - (x->mod.main < y->mod.main);
-}
-
-/* Returns the first base backup after the last replayed entry, or NULL. */
-static const struct base *next_base(const struct source *s)
-{
-    const struct catalog *c = &s->catalog;
-    for (size_t i = 0; i < c->base_count; i++)
-        if (c->bases[i].pos.index > s->replayed_index)
-            return &c->bases[i];
-    return NULL;
 }
 
 /* A base backup that was stamped by a slow clock may contain changes after `since`. */
@@ -110,7 +97,7 @@ static bool base_rewind(struct source *s, const struct recovery_target *since, s
     return true;
 }
 
-/* Replays the timeline from the last base backup before `since`, or else from the first one. After
+/* Replays the history from the last base backup before `since`, or else from the first one. After
  * a gap in the log, resumes at the next base backup. */
 static bool timeline_gather(struct history *h, struct source *s,
                             const struct recovery_target *since, struct ctl_error *ret_error)
@@ -136,34 +123,22 @@ static bool timeline_gather(struct history *h, struct source *s,
         }
         if (!s->replayed.is_broken)
             return false;
-        missing_warn(h, s->error.message);
-        plan.base = next_base(s);
+        if (!source_gap_is_empty(s))
+            missing_warn(h, s->error.message);
+        plan.base = source_next_base(s);
     }
     return !h->is_full || ctl_fail(ret_error, CTL_EXIT_ERROR,
                                    "out of memory: too many changes; specify a later --since");
 }
 
-/* Collects each timeline's changes up to where its child branches off; the rest were undone. */
 static bool changes_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
     struct recovery_target since = { .kind = RECOVERY_TARGET_TIME };
     const char *time = ctl_flag_text(&h->ctl->args, &since_flag);
-    bool has_timeline = true;
     if (time[0] != '\0' && !source_recovery_target(time, &since, ret_error))
         return false;
-    h->last_index = UINT64_MAX;
-    if (!plan_check_timeline(
-            &s->catalog, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST }, &s->error))
-        missing_warn(h, s->error.message);
-    while (has_timeline) {
-        if (!timeline_gather(h, s, &since, ret_error))
-            return false;
-        has_timeline = !recovery_target_follows(&since, &s->catalog.bases[0]);
-        if (has_timeline && !source_open_parent(s, &h->last_index, &has_timeline, ret_error))
-            return false;
-        if (has_timeline && error_is_set(&s->gap))
-            missing_warn(h, s->gap.message);
-    }
+    if (!timeline_gather(h, s, &since, ret_error))
+        return false;
     if (h->count > 1)
         qsort(h->changes, h->count, sizeof *h->changes, change_compare);
     return true;

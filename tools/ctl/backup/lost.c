@@ -36,6 +36,7 @@ struct epoch {
     struct raft_pos listed;   /* the changes up to this entry are printed, or not lost */
     uint32_t number;          /* of its latest timeline record */
     bool is_fenced;           /* at `listed`, for good */
+    bool is_rewound;          /* by listed_rewind */
     uint64_t inherited_index; /* entries of the parent's epoch are not lost up to this one */
     uint64_t committed_index; /* later entries come from a tail */
     struct demotion_records records;
@@ -161,7 +162,7 @@ static struct replay *base_open(struct source *s, const struct base *base)
 /* A restore changes the state without an entry, so its log does not continue the parent's. */
 static bool log_continues_parent(const struct timeline_record *timeline)
 {
-    return timeline->continues || timeline->reason != EPOCH_RESTORE;
+    return !timeline_begins_restore(timeline);
 }
 
 /* Returns a replay at or before `pos`, from a base backup of the timeline or of an ancestor, or
@@ -271,12 +272,36 @@ static const struct base *base_after(const struct catalog *c, uint64_t index)
     return NULL;
 }
 
+/* Returns the last entry of a timeline's epoch that is not lost. */
+static uint64_t kept_index(const struct timeline_set *set, const struct timeline_record *timeline)
+{
+    return timeline_has_same_epoch(timeline, &set->current)
+               ? UINT64_MAX
+               : timeline_set_fork(set, timeline).pos.index;
+}
+
+/* A forced member's log begins with entries that its parent never archived, and so cannot list. */
+static void listed_rewind(struct lost *l, const struct replay *replay)
+{
+    struct epoch *e = &l->epoch;
+    const struct timeline_record *parent = timeline_set_parent(&l->set, e->timeline);
+    if (e->is_rewound || !parent || e->timeline->begin_index >= e->timeline->parent_index ||
+        e->listed.index != e->timeline->parent_index)
+        return;
+    e->is_rewound = true;
+    e->listed.index = min_u64(
+        e->listed.index, max_u64(replay_state(replay)->applied.index, kept_index(&l->set, parent)));
+}
+
 /* Starts reading a timeline. Returns a state at or before epoch.listed, or NULL. */
 static struct replay *timeline_begin(struct lost *l, const struct timeline_record *timeline)
 {
     l->epoch.timeline = timeline;
     l->has_heading = false;
-    return state_find(&l->source, timeline, l->epoch.listed, 0);
+    struct replay *replay = state_find(&l->source, timeline, l->epoch.listed, 0);
+    if (replay)
+        listed_rewind(l, replay);
+    return replay;
 }
 
 static bool log_applies_to(const struct timeline_record *timeline, const struct replay *replay)
@@ -442,9 +467,7 @@ static uint64_t inherited_index(const struct timeline_set *set,
     const struct timeline_record *parent = timeline_set_parent(set, timeline);
     if (!parent || timeline->reason != EPOCH_PROMOTION || timeline->continues)
         return 0;
-    return timeline_has_same_epoch(parent, &set->current)
-               ? UINT64_MAX
-               : timeline_set_fork(set, parent).pos.index;
+    return kept_index(set, parent);
 }
 
 static void epoch_print(struct lost *l, const struct timeline_record *timeline)
@@ -556,7 +579,8 @@ static enum ctl_exit lost_run(struct ctl *ctl)
     struct lost l = { .ctl = ctl, .printer = { .ctl = ctl, .shows_keys = true } };
     bool ok = (ctl->args.argument_count == 0 ||
                ctl_fail(&error, CTL_EXIT_BAD_ARGS, "standby lost takes no arguments")) &&
-              source_open(&l.source, ctl, &error) && lost_list(&l, &error);
+              (source_open(&l.source, ctl, &error) || l.source.catalog.has_no_base) &&
+              lost_list(&l, &error);
     timeline_set_done(&l.set);
     source_close(&l.source);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);

@@ -276,9 +276,8 @@ bool prefix_replay(struct source *s, const struct plan *plan, struct replay **re
 bool prefix_await_revision(struct source *s, int64_t revision, struct ctl_error *ret_error)
 {
     uint64_t end_ms = clock_now_ms() + ARCHIVE_WAIT_MS;
-    /* The revision is 0 if the archive does not say, and a new timeline has an error of its own. */
-    for (int64_t end; (end = catalog_end(&s->catalog).revision) > 0 && end < revision &&
-                      s->catalog.newer.name[0] == '\0';) {
+    /* The revision is 0 if the archive does not say. */
+    for (int64_t end; (end = catalog_end(&s->catalog).revision) > 0 && end < revision;) {
         if (clock_now_ms() >= end_ms)
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
                             "the archive ends at revision %" PRId64

@@ -46,10 +46,9 @@ static void result_print(const struct source *s, const char *data_dir,
 }
 
 /* Says what the restored cluster has to do before it may serve clients (chain_rule.h). */
-static void succession_print(struct source *s, uint64_t cluster_id)
+static void succession_print(struct source *s, uint64_t cluster_id, const struct lineage *restored)
 {
     struct timeline_head head;
-    struct timeline_record restored;
     struct heartbeat heartbeat;
     struct error error;
     if (repository_is_rewound(s->repository)) {
@@ -68,10 +67,8 @@ static void succession_print(struct source *s, uint64_t cluster_id)
               "fence "
               "it. Make sure that its members never start again.\n",
               s->ctl->errors);
-    bool continues =
-        !error_is_set(&head.unreadable) &&
-        fetch_timeline(s->repository, &s->catalog.timeline.id, &restored, &error) == FETCH_OK &&
-        restored.history == head.current.history && restored.epoch == head.current.epoch;
+    bool continues = !error_is_set(&head.unreadable) && restored->history == head.current.history &&
+                     restored->epoch == head.current.epoch;
     output_uint(s->ctl->result, "supersede_timeline", head.number_max);
     output_bool(s->ctl->result, "continues_timeline", continues);
     if (continues)
@@ -136,6 +133,7 @@ static bool directory_restore(struct source *s, const struct plan *plan,
         .handle_count = REDO_HANDLES_MAX,
         .plan = plan,
         .bump_revisions = bump,
+        .is_bump_from_base = !ctl_flag_is_given(&ctl->args, &new_member_bump_flag),
         .progress = on_progress,
         .owner = &s->progress,
     };
@@ -150,7 +148,7 @@ static bool directory_restore(struct source *s, const struct plan *plan,
     if (result.is_fenced)
         source_fence_warn(s);
     result_print(s, data_dir, &result);
-    succession_print(s, result.cluster_id);
+    succession_print(s, result.cluster_id, &result.lineage);
     fprintf(ctl->out, "Clients   Once it serves, %s\n", notice_restart_clients);
     return new_member_start(ctl, ret_error);
 }
@@ -251,8 +249,6 @@ static bool restore(struct source *s, const struct unfinished *unfinished,
     if (!target_plan(s, is_undelete ? undelete_target : NULL, &plan, ret_error) ||
         !restore_point_check(s->ctl, &plan.recovery_target, ret_error))
         return false;
-    if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     output_id(s->ctl->result, "archive_cluster_id", s->catalog.timeline.id.cluster_id);
     output_text(s->ctl->result, "timeline", s->catalog.timeline.id.name);
     if (is_undelete)

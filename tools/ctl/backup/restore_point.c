@@ -58,15 +58,6 @@ static bool name_parse(const struct ctl *ctl, struct restore_point *ret_restore_
     return true;
 }
 
-/* Fails if the current timeline has no base backup yet, since the catalog then describes an older
- * one. */
-static bool timeline_check(struct source *s, struct ctl_error *ret_error)
-{
-    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
-    return plan_check_timeline(&s->catalog, &latest, &s->error) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
-}
-
 static bool fail_exists(const struct restore_point *restore_point, struct ctl_error *ret_error)
 {
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -118,6 +109,16 @@ static bool is_in_timeline(struct source *s, const struct lineage *origin)
                      timeline_summarize(&t).text);
 }
 
+/* `backup prune` keeps of an ancestor only what leads to the fork, and its own restore points. */
+static bool is_after_fork(struct source *s, const struct restore_point *restore_point)
+{
+    const struct catalog *c = &s->catalog;
+    const struct base *base = verify_base_before(c, restore_point);
+    return base + 1 == c->bases + c->base_count || !catalog_ancestor_at(c, base[1].pos.index) ||
+           error_set(&s->error, "it is on an earlier timeline; add --timeline %s",
+                     base->timeline.name);
+}
+
 /* The cluster's position omits trailing entries that change nothing. If a base backup includes
  * those, the log before it may be gone, so the restore point moves forward to that base backup. */
 static bool is_archived(struct source *s, struct restore_point *restore_point)
@@ -132,22 +133,21 @@ static bool is_archived(struct source *s, struct restore_point *restore_point)
                                  : end.revision > 0 && end.revision < restore_point->revision)
         return error_set(&s->error, "the archive ends at entry %" PRIu64 ", before that position",
                          end.index);
-    return verify_restore_point(&s->catalog, &worker_pool, restore_point, &s->error);
+    return verify_restore_point(&s->catalog, &worker_pool, restore_point, &s->error) &&
+           is_after_fork(s, restore_point);
 }
 
 /* Opens the catalog again each time, since the leader may start a timeline or a base backup. */
 static bool archive_await(struct source *s, struct restore_point *restore_point,
                           const struct lineage *origin, struct ctl_error *ret_error)
 {
-    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
     const struct ctl_args *args = &s->ctl->args;
     uint64_t deadline_ms = clock_now_ms() + ctl_flag_ms(args, &archive_timeout_flag);
     for (;;) {
         catalog_done(&s->catalog);
         if (catalog_open(&s->catalog, s->repository, ctl_flag_text(args, &source_cluster_flag),
                          ctl_flag_text(args, &source_timeline_flag), &s->error) &&
-            plan_check_timeline(&s->catalog, &latest, &s->error) && is_in_timeline(s, origin) &&
-            is_archived(s, restore_point))
+            is_in_timeline(s, origin) && is_archived(s, restore_point))
             return true;
         if (clock_now_ms() >= deadline_ms)
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -177,7 +177,7 @@ static enum ctl_exit backup_restore_point_run(struct ctl *ctl)
     struct restore_point created;
     struct lineage origin = { 0 };
     bool ok = name_parse(ctl, &created, &error) && source_open(&s, ctl, &error) &&
-              timeline_check(&s, &error) && services_back_up(&s, &created, &error) &&
+              services_back_up(&s, &created, &error) &&
               position_choose(&s, &created, &origin, &error) &&
               archive_await(&s, &created, &origin, &error) && record_write(&s, &created, &error);
     if (ok) {

@@ -107,8 +107,8 @@ bool source_extend(struct source *s, struct catalog_horizon horizon, struct ctl_
 static bool pruned_window_read(const struct source *s, uint64_t *window_ms,
                                struct ctl_error *ret_error)
 {
-    enum repository_err err =
-        meta_read(s->repository, &s->catalog.timeline.id, META_WINDOW, window_ms);
+    const struct base *newest = &s->catalog.bases[s->catalog.base_count - 1];
+    enum repository_err err = meta_read(s->repository, &newest->timeline, META_WINDOW, window_ms);
     return err == REPOSITORY_OK || err == REPOSITORY_E_COLD ||
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
 }
@@ -157,47 +157,26 @@ void source_close(struct source *s)
         directory_remove(s->scratch);
 }
 
-/* Returns the revision at an entry, or at the end of the log if that comes first. Returns 0 if the
- * replay fails. */
-static int64_t revision_at(struct source *s, uint64_t index)
+/* No key has changed if the revisions differ only by the bumps that begin timelines. */
+bool source_gap_is_empty(const struct source *s)
 {
-    const struct recovery_target recovery_target = { .kind = RECOVERY_TARGET_ENTRY,
-                                                     .index = index };
-    struct plan plan;
-    struct replay *replay;
-    struct ctl_error error;
-    if (!recovery_target_load(&recovery_target, &s->catalog) ||
-        !plan_make(&s->catalog, &recovery_target, &plan, &s->error) ||
-        !source_replay(s, &plan, NULL, NULL, &replay, &error))
-        return 0;
-    int64_t revision = replay_state(replay)->revision;
-    replay_close(replay);
-    return revision;
+    const struct catalog *c = &s->catalog;
+    const struct base *next = source_next_base(s);
+    bool spans_fork = false;
+    for (size_t i = 0; next && i < c->ancestor_count; i++)
+        spans_fork |= s->replayed_index <= c->ancestors[i].child.begin_index &&
+                      c->ancestors[i].last.index < next->pos.index;
+    return spans_fork &&
+           (next->revision - s->replayed_revision) % (int64_t)SUCCESSION_REVISION_BUMP == 0;
 }
 
-bool source_open_parent(struct source *s, uint64_t *ret_index, bool *ret_found,
-                        struct ctl_error *ret_error)
+const struct base *source_next_base(const struct source *s)
 {
-    const struct base first = s->catalog.bases[0];
-    fallback_warn(s);
-    error_clear(&s->gap);
-    if (!catalog_open_parent(&s->catalog, ret_index, ret_found))
-        return fail(s, ret_error);
-    if (!*ret_found || first.pos.index <= *ret_index)
-        return true;
-    /* No key changed if the revisions differ only by the bumps that restores add. */
-    int64_t revision = revision_at(s, *ret_index);
-    if (revision == 0)
-        error_set(&s->gap,
-                  "cannot read the changes that precede revision %" PRId64
-                  " of timeline %s: %.600s",
-                  first.revision, first.timeline.name, s->error.message);
-    else if ((first.revision - revision) % (int64_t)SUCCESSION_REVISION_BUMP != 0)
-        error_set(&s->gap,
-                  "cannot read revisions %" PRId64 " to %" PRId64
-                  ", between timeline %s and the first base backup of timeline %s",
-                  revision + 1, first.revision, s->catalog.timeline.id.name, first.timeline.name);
-    return true;
+    const struct catalog *c = &s->catalog;
+    for (size_t i = 0; i < c->base_count; i++)
+        if (c->bases[i].pos.index > s->replayed_index)
+            return &c->bases[i];
+    return nullptr;
 }
 
 bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHeader *header,

@@ -41,7 +41,6 @@ struct source {
     uint64_t replayed_index;         /* last entry that it applied */
     int64_t replayed_revision;       /* after that entry */
     char scratch[SOURCE_PATH_BYTES]; /* temporary directory for replays; "": not created */
-    struct error gap;                /* changes that source_open_parent skipped; unset: none */
     struct error error;
 };
 
@@ -72,12 +71,11 @@ bool source_expected_window(const struct source *s, uint64_t *ret_window_ms,
 bool source_had_outage(const struct source *s); /* repository_had_outage, for any handle */
 void source_close(struct source *s);
 
-/* Switches to the parent timeline. *ret_index is the last entry that both timelines share.
- * *ret_found is false if there is no parent, or if --timeline was given. No replay covers the
- * entries between that one and the child's first base backup: if they may have changed keys, s->gap
- * describes them, and the caller must fail or warn. */
-bool source_open_parent(struct source *s, uint64_t *ret_index, bool *ret_found,
-                        struct ctl_error *ret_error) MUST_USE;
+/* Returns the first base backup after the last replayed entry, or NULL. */
+const struct base *source_next_base(const struct source *s);
+
+/* Whether the entries between those two, which the log lacks, are at a fork and changed no key. */
+bool source_gap_is_empty(const struct source *s);
 
 /* Checks that a response from --endpoints comes from the cluster that wrote this archive. */
 bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHeader *header,

@@ -50,6 +50,35 @@ static void on_progress(void *owner, uint64_t bytes, uint64_t total)
     (void)owner, (void)bytes, (void)total;
 }
 
+static void on_ancestor_problem(void *, const char *)
+{
+}
+
+/* Moves the start of the window back over any forks that the log crosses without a gap. The
+ * operator may remove earlier timelines, so whatever they lack is not a problem. */
+static void window_extend(const struct source *s, struct verify_options options,
+                          struct verify_result *result)
+{
+    const struct catalog *own = &s->catalog;
+    struct catalog c;
+    struct verify_result longer;
+    struct error ignored;
+    if (own->is_partial || own->ancestor_count > 0 || result->since_ms != own->bases[0].wall_ms ||
+        result->since_ms <= own->horizon.wall_ms)
+        return;
+    struct catalog_horizon horizon = own->horizon;
+    horizon.spare = 0;
+    options.catalog = &c;
+    options.problem = on_ancestor_problem;
+    bool ok = catalog_open_timeline(&c, s->repository, &own->timeline.id,
+                                    catalog_window_from(UINT64_MAX), &ignored);
+    c.stops_at_cold = true;
+    if (ok && catalog_extend_bases(&c, horizon) && catalog_inherit(&c) && c.ancestor_count > 0 &&
+        c.base_count > 0 && verify_run(&options, &longer, &ignored) && longer.since_ms > 0)
+        result->since_ms = min_u64(result->since_ms, longer.since_ms);
+    catalog_done(&c);
+}
+
 /* Prints the recovery window, checking for gaps as `backup check` does. */
 static bool restorable_print(struct source *s, struct output *o, uint64_t old_index,
                              size_t *ret_problems, struct ctl_error *ret_error)
@@ -69,6 +98,7 @@ static bool restorable_print(struct source *s, struct output *o, uint64_t old_in
     output_list(o, "problems");
     if (!verify_run(&options, &result, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    window_extend(s, options, &result);
     size_t failures = findings_describe(&damage, on_problem, o);
     output_close(o);
     *ret_problems = result.problems + failures;

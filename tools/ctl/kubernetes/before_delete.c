@@ -100,37 +100,42 @@ static bool bases_refill(struct source *s, size_t *position, struct ctl_error *r
     size_t count = s->catalog.base_count;
     struct catalog_horizon horizon = CATALOG_NEWEST;
     horizon.spare = 2 * count + 30;
-    bool ok = *position > 1 || source_extend(s, horizon, ret_error);
+    bool ok = *position > 1 || (source_extend(s, horizon, ret_error) &&
+                                (catalog_inherit(&s->catalog) ||
+                                 ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message)));
     *position += s->catalog.base_count - count;
     return ok;
 }
 
-/* Replays the log after each base backup of the timeline, newest first, until a deletion is
- * found. */
-static bool timeline_search(struct source *s, struct search *search, struct recovery_target until,
-                            struct ctl_error *ret_error)
+static void gap_warn(const struct source *s)
 {
+    if (s->replayed.is_broken)
+        fprintf(s->ctl->errors, "Warning: a later deletion may be missing: %s\n", s->error.message);
+    else
+        fprintf(s->ctl->errors,
+                "Warning: a later deletion may be missing: the log ends before the next base "
+                "backup; everything before that can be restored: --revision %" PRId64 "\n",
+                s->replayed_revision);
+}
+
+/* Replays the log after each base backup of the history, newest first, until a deletion is found.
+ */
+static bool history_search(struct source *s, struct search *search, struct ctl_error *ret_error)
+{
+    struct recovery_target until = { .kind = RECOVERY_TARGET_LATEST };
     const struct catalog *c = &s->catalog;
     for (size_t i = c->base_count; i > 0 && search->revision == 0; i--) {
         if (!bases_refill(s, &i, ret_error))
             return false;
-        if (!recovery_target_follows(&until, &c->bases[i - 1]))
-            continue; /* taken after the child timeline branched off */
         const struct plan plan = { .recovery_target = until, .base = &c->bases[i - 1] };
         search->base = i - 1;
         s->replayed.is_broken = false;
-        if (!base_search(s, search, &plan, ret_error)) {
-            if (!s->replayed.is_broken)
-                return false;
-            fprintf(s->ctl->errors, "Warning: a later deletion may be missing: %s\n",
-                    s->error.message);
+        if (!base_search(s, search, &plan, ret_error) && !s->replayed.is_broken)
+            return false;
+        if ((s->replayed.is_broken || s->replayed_index < until.index) && !source_gap_is_empty(s)) {
+            gap_warn(s);
+            search->has_gap = true;
         }
-        if (!s->replayed.is_broken && s->replayed_index < until.index)
-            fprintf(s->ctl->errors,
-                    "Warning: a later deletion may be missing: the log ends before the next base "
-                    "backup; everything before that can be restored: --revision %" PRId64 "\n",
-                    s->replayed_revision);
-        search->has_gap |= s->replayed.is_broken || s->replayed_index < until.index;
         until = (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY,
                                           .index = c->bases[i - 1].pos.index };
     }
@@ -178,22 +183,8 @@ bool before_delete(struct source *s, struct slice key, struct recovery_target *r
                    struct ctl_error *ret_error)
 {
     struct search search = { .key = key };
-    bool has_timeline = true;
-    struct recovery_target until = { .kind = RECOVERY_TARGET_LATEST };
-    if (!plan_check_timeline(&s->catalog, &until, &s->error))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
-    while (has_timeline && search.revision == 0) {
-        if (!timeline_search(s, &search, until, ret_error) ||
-            (search.revision == 0 &&
-             !source_open_parent(s, &until.index, &has_timeline, ret_error)))
-            return false;
-        if (error_is_set(&s->gap))
-            return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                            "%s; the last deletion may be among them: use --revision, or search "
-                            "only the older timeline with --timeline %s",
-                            s->gap.message, s->catalog.timeline.id.name);
-        until.kind = RECOVERY_TARGET_ENTRY;
-    }
+    if (!history_search(s, &search, ret_error))
+        return false;
     if (search.revision == 0)
         return not_found_fail(s, key, ret_error);
     if (search.is_uncertain)

@@ -260,7 +260,6 @@ static struct recovery_target target_at(uint64_t wall_ms)
 static bool start_find(struct source *s, uint64_t since_ms, int64_t first_revision,
                        struct plan *ret_plan, struct ctl_error *ret_error)
 {
-    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
     struct recovery_target start = { .kind = RECOVERY_TARGET_REVISION,
                                      .revision = first_revision - 1 };
     if (since_ms != 0)
@@ -269,15 +268,12 @@ static bool start_find(struct source *s, uint64_t since_ms, int64_t first_revisi
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     const struct base *oldest = &s->catalog.bases[0];
     if (!recovery_target_follows(&start, oldest) && oldest->revision > 1)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "the current timeline begins only at revision %" PRId64
-                        "; to go back before a failover or restore, use `restore --prefix`",
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "the archive begins only at revision %" PRId64,
                         oldest->revision);
     if (!recovery_target_follows(&start, oldest))
         start =
             (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = oldest->pos.index };
-    return (plan_check_timeline(&s->catalog, &latest, &s->error) &&
-            plan_make(&s->catalog, &start, ret_plan, &s->error)) ||
+    return plan_make(&s->catalog, &start, ret_plan, &s->error) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 

@@ -124,12 +124,12 @@ Test(timelines, a_lost_record_does_not_make_its_parent_current)
     catalog_done(&c);
 }
 
-Test(timelines, a_timeline_without_a_base_backup_is_reported)
+Test(timelines, a_timeline_without_a_base_backup_inherits_one)
 {
     struct catalog c;
     archive_rig_catalog(&rig, &c);
-    cr_assert_str_eq(c.timeline.id.name, first.name);
-    cr_assert_str_eq(c.newer.name, second.name);
+    cr_assert_str_eq(c.timeline.id.name, second.name);
+    cr_assert_str_eq(c.bases[0].timeline.name, first.name);
     catalog_done(&c);
 }
 

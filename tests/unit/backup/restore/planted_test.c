@@ -233,30 +233,6 @@ Test(planted, a_replaced_staging_directory_does_not_stop_puts)
     archive_rig_log(&rig, 1, 1000);
 }
 
-Test(planted, a_timeline_without_a_base_backup_makes_the_latest_point_unavailable)
-{
-    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
-    const struct recovery_target earlier = { .kind = RECOVERY_TARGET_TIME, .wall_ms = 2000 };
-    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 40, .began_ms = 5000 });
-    archive_rig_log(&rig, 1, 5000);
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(plan_check_timeline(&catalog, &latest, &error));
-    cr_assert(plan_check_timeline(&catalog, &earlier, &error), "%s", error.message);
-}
-
-Test(planted, a_time_in_the_first_of_two_timelines_without_a_base_backup_is_unavailable)
-{
-    const struct recovery_target target = { .kind = RECOVERY_TARGET_TIME,
-                                            .wall_ms = 1900000000500 };
-    archive_rig_fork(&rig,
-                     (struct timeline_record){ .parent_index = 40, .began_ms = 1900000000000 });
-    archive_rig_log(&rig, 10, 1900000000000);
-    archive_rig_fork(&rig,
-                     (struct timeline_record){ .parent_index = 50, .began_ms = 1900000001000 });
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(plan_check_timeline(&catalog, &target, &error));
-}
-
 Test(planted, a_bundle_name_that_overflows_hides_nothing)
 {
     struct object_path name = path_dir(&rig.timeline, "bundles");
@@ -305,8 +281,6 @@ Test(planted, a_damaged_restore_point_does_not_hide_the_others)
 Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_points)
 {
     struct recovery_target target;
-    uint64_t index;
-    bool found;
     const struct restore_point before = { .name = "before", .revision = 20 };
     const struct restore_point between = { .name = "between", .revision = 45 };
     cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &before, &error), FETCH_OK);
@@ -323,11 +297,9 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_point
     cr_assert_str_eq(catalog.timeline.id.name, base.timeline.name);
     catalog_done(&catalog);
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(recovery_target_restore_point_find("between", &catalog, &target));
-    catalog_done(&catalog);
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(catalog_open_parent(&catalog, &index, &found));
-    cr_assert_not_null(strstr(catalog.error->message, "--timeline"), "%s", catalog.error->message);
+    cr_assert(recovery_target_restore_point_find("between", &catalog, &target), "%s",
+              catalog.error->message);
+    cr_assert_str_eq(catalog.bases[0].timeline.name, base.timeline.name);
 }
 
 Test(planted, a_restore_point_is_not_restored_without_its_last_entries)

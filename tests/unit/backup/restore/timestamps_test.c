@@ -88,7 +88,7 @@ Test(timestamps, finds_later_timestamps_before_a_fork)
     cr_assert(before.is_in_ancestor);
 }
 
-static uint64_t fork_index_at(uint64_t minute, uint64_t now_minute)
+static uint32_t timeline_at(uint64_t minute, uint64_t now_minute)
 {
     struct recovery_target target = { .kind = RECOVERY_TARGET_TIME,
                                       .wall_ms = minute * MINUTE_MS,
@@ -96,7 +96,7 @@ static uint64_t fork_index_at(uint64_t minute, uint64_t now_minute)
     catalog_done(&catalog);
     archive_rig_catalog(&rig, &catalog);
     cr_assert(recovery_target_timeline_find(&target, &catalog));
-    return target.fork_index;
+    return timeline_number(&catalog.timeline.id);
 }
 
 Test(timestamps, a_restore_that_is_stamped_in_the_future_may_precede_any_time)
@@ -106,6 +106,6 @@ Test(timestamps, a_restore_that_is_stamped_in_the_future_may_precede_any_time)
                                                      .reason = EPOCH_RESTORE,
                                                      .began_ms = 64 * MINUTE_MS });
     archive_rig_base(&rig, 64 * MINUTE_MS);
-    cr_assert_eq(fork_index_at(5, 70), 0, "the parent was current at that time");
-    cr_assert_eq(fork_index_at(5, 6), 30);
+    cr_assert_eq(timeline_at(5, 70), 1, "the parent was current at that time");
+    cr_assert_eq(timeline_at(5, 6), 2);
 }

@@ -303,12 +303,12 @@ Test(verify, reports_the_times_that_a_wrong_clock_made_ambiguous)
     cr_assert_eq(check().ambiguous_to_ms, 5 * DAY_MS);
 }
 
-Test(verify, a_newer_timeline_without_a_base_backup_is_a_problem)
+Test(verify, a_timeline_without_a_base_backup_continues_its_parent)
 {
     archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 20, .began_ms = 4 * DAY_MS });
     archive_rig_log(&rig, 1, 4 * DAY_MS);
-    cr_assert_eq(check().problems, 1, "%s", problems);
-    cr_assert_not_null(strstr(problems, "has no base backup yet"), "%s", problems);
+    cr_assert_eq(check().problems, 0, "%s", problems);
+    cr_assert_eq(check().until_ms, 4 * DAY_MS);
 }
 
 /* ---- restore points ---- */
