@@ -11,6 +11,7 @@
 
 #include "backup/repository/repository.h"
 #include "base/error.h"
+#include "server/archiver/silence_note.h"
 #include "server/node/node.h"
 
 #define ARCHIVE_SLOT "archive"
@@ -34,6 +35,7 @@ struct archive_options {
     uint32_t supersedes;            /* a timeline that a new epoch may supersede; 0: none */
     const char *supersedes_name;    /* the same, by name (chain_rule.h); NULL: none */
     struct start_over start_over;   /* likewise, a history */
+    struct silence_note silence;    /* left by an automatic restore */
     uint64_t drain_timeout_ms;      /* at shutdown */
     bool is_standby;                /* its log belongs to another cluster */
     repository_open_fn *open;       /* repository_open, or the simulator's */

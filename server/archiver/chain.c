@@ -557,12 +557,38 @@ static bool has_unsaved_writes(const struct archive *a, const struct succession 
             succession_has_writes(own, node_machine_state(a->options.node)->revision));
 }
 
+/* A restore replays the parent's log and then this one, so a new epoch also archives the entries
+ * that the parent may lack, if this member still has them. A restore takes one index without an
+ * entry, and a replay may have to infer its revision from the record's. */
+static void log_reach_back(const struct archive *a, struct chain_check *c)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    bool is_restore = c->view.own.reason == EPOCH_RESTORE;
+    if (!slot || c->view.has_timeline || c->saves_writes || (is_restore && c->view.has_writes))
+        return;
+    uint64_t index = slot->index + is_restore;
+    if (index < c->next.record.begin_index && node_log_term(a->options.node, index) != 0)
+        c->next.record.begin_index = index;
+}
+
+/* Returns what has been observed for a whole heartbeat timeout, or zero. */
+static struct chain_sighting dead_sighting(const struct archive *a, uint64_t now_ms)
+{
+    const struct chain_term *t = &a->chain.now;
+    const struct silence_note *note = &a->options.silence;
+    struct io *io = a->options.io;
+    uint32_t timeout_ms = t->observed.heartbeat.number > 0 ? t->observed.heartbeat.timeout_ms
+                                                           : a->options.heartbeat_timeout_ms;
+    if (decides(a) && t->observed.record == 0 && a->chain.job.failures == 0 &&
+        io->ops->wall_ms(io) < note->expires_ms)
+        return (struct chain_sighting){ note->record, { .number = note->heartbeat } };
+    return now_ms >= t->observed_ms + timeout_ms ? t->observed : (struct chain_sighting){};
+}
+
 static void check_begin(struct archive *a, uint64_t now_ms)
 {
     struct chain_term *t = &a->chain.now;
     struct chain_check *c = &a->chain.check;
-    uint32_t timeout_ms = t->observed.heartbeat.number > 0 ? t->observed.heartbeat.timeout_ms
-                                                           : a->options.heartbeat_timeout_ms;
     const struct replication_slot *slot = archive_slot(a);
     if (c->term != t->term || (slot && strcmp(slot->timeline, c->view.timeline.text) != 0))
         t->heartbeat_ms = a->chain.heartbeat.number = 0;
@@ -578,8 +604,8 @@ static void check_begin(struct archive *a, uint64_t now_ms)
     c->saves_writes = own->fence.index != 0 && !own->fence.is_lift_requested &&
                       (c->view.has_timeline ? c->view.needs_timeline : has_unsaved_writes(a, own));
     c->seeks_lost = decides(a) && (!t->is_current || now_ms >= t->seek_ms);
-    if (now_ms >= t->observed_ms + timeout_ms)
-        c->dead = t->observed;
+    c->dead = dead_sighting(a, now_ms);
+    log_reach_back(a, c);
     const struct membership *m = node_membership(a->options.node);
     a->chain.heartbeat.address_count = m->member_count;
     for (uint32_t i = 0; i < m->member_count; i++)

@@ -14,7 +14,8 @@
  * If the archive changes, the staging directory is discarded, and the next one is only built once
  * the timeline is no longer live. Since no voter is left to extend the archive, all members restore
  * the same point. They then form a cluster like any restored one, though a majority is enough. It
- * has to append its timeline record before it serves (server/archiver/chain_rule.h).
+ * has to append its timeline record before it serves (server/archiver/chain_rule.h), but need not
+ * wait for the heartbeat timeout again (server/archiver/silence_note.h).
  *
  * Owner:    the daemon, which registers it as a component. The options are copied, and what they
  *           point to is borrowed.

@@ -171,7 +171,7 @@ def test_members_restored_to_different_entries_form_no_cluster(archived, reposit
 
 
 def test_a_new_timeline_without_a_base_backup(archived, repository):
-    """As right after a promotion, when the restorable timeline is no longer the cluster's."""
+    """Its log continues that of its parent, even across a restore."""
     root = pathlib.Path(repository[7:])
     holdfastctl(archived.endpoints, "put", "key", "before")
     wait_archived(archived)
@@ -182,12 +182,23 @@ def test_a_new_timeline_without_a_base_backup(archived, repository):
         restore_member(supersede(node, root), repository)
     archived.start()
     wait_until(lambda: len(layout.manifests(root)) == 2, "no base backup")
+    holdfastctl(archived.endpoints, "put", "key", "after")
+    wait_archived(archived)
+    revision = json.loads(holdfastctl(archived.endpoints, "get", "key", "-w", "json").stdout)["header"]["revision"]
+
+    def window():
+        return json.loads(holdfastctl("", "backup", "status", "--repository", repository, "-w", "json").stdout)
+
+    report = window()
+    assert report["recoverable_from"] < report["oldest_base_backup"]
+    for node in archived.nodes:
+        node.kill()
     layout.manifests(root)[-1].unlink()
-    target = ["--data-dir", str(root / "new")]
-    refused = ctl("restore", "--repository", repository, *target, check=False)
-    assert "the cluster started a new timeline" in refused
-    timeline = refused.split("--timeline ")[1].split()[0]
-    assert "Restored" in ctl("restore", "--repository", repository, *target, "--timeline", timeline)
+    assert window()["recoverable_from"] == report["recoverable_from"]
+    ctl("backup", "prune", "--repository", repository, "--window=0s", "--force")
+    ctl("backup", "verify", "--repository", repository, "--replay")
+    restored = ctl("restore", "--repository", repository, "--data-dir", str(root.with_name("new")))
+    assert f"Restored  revision {revision} " in restored and "has missed its heartbeats" in restored
 
 
 def test_the_log_is_retained_until_it_is_archived(tmp_path):

@@ -29,7 +29,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_switchovers, scenarios_of_upgrades,   scenarios_of_users,
     scenarios_of_watches,     scenarios_of_writes,     scenarios_of_years,
     scenarios_of_disasters,   scenarios_of_turns,      scenarios_of_redirects,
-    scenarios_of_downloads,   scenarios_of_promotions,
+    scenarios_of_downloads,   scenarios_of_promotions, scenarios_of_forks,
 };
 
 static const char DRILLS[] = "drills";

@@ -57,6 +57,7 @@ extern const struct scenario scenarios_of_redirects[];
 extern const struct scenario scenarios_of_regions[];
 extern const struct scenario scenarios_of_removals[];
 extern const struct scenario scenarios_of_restores[];
+extern const struct scenario scenarios_of_forks[];
 extern const struct scenario scenarios_of_returns[];
 extern const struct scenario scenarios_of_root_user[];
 extern const struct scenario scenarios_of_round_trips[];

@@ -350,6 +350,11 @@ static void skew(struct action *a)
     h->host->clock_offset_ms /= one_in(a, 2) ? 1 : 1000;
 }
 
+static void stall_bases(struct action *a)
+{
+    restorable_stall_bases(a->world, 1 + below(a, 40000));
+}
+
 static void roll_back(struct action *a)
 {
     archive_roll_back(a->world, 1 + below(a, ROLLBACK_PUTS_MAX));
@@ -405,6 +410,7 @@ static const struct {
     { "test restore", drill, 3 },
     { "repository fault or pause", fault, 11 },
     { "partition", partition, 3 },
+    { "base backups fail", stall_bases, 6 },
     { "heal", heal, 9 },
     { "skew a clock", skew, 3 },
     { "roll back the repository", roll_back, 1 },
@@ -482,6 +488,7 @@ struct run_result random_operator_run(const struct run_options *options)
             is_left_out |= options->left_out[i] == number;
         action_run(w, number, is_left_out);
     }
+    restorable_stall_bases(w, 0);
     if (!s.sim->has_failed)
         recovery_finish(w);
     outcomes_count(w);

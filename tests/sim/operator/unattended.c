@@ -199,19 +199,29 @@ static void test_volumes_return(struct scenario_run *s)
     world_close(w);
 }
 
-/* Returns once the restored cluster has a leader, which still observes the old timeline. */
+/* Returns once the restored cluster has a leader, which still observes the old timeline. It has to,
+ * because its first check of the repository fails. */
 static struct world *restore_begin(struct scenario_run *s)
 {
     struct world *w = begin(s);
     expect_healed(w);
     disks_lose(w, NULL);
     const struct node_debug_state *node = NULL;
+    for (uint32_t ms = 0; !scenario_has_failed(s) && !(node && node->may_vote); ms++) {
+        scenario_expect(s, ms < HEAL_MS, "nothing was restored");
+        world_advance(w, 1);
+        node = sim_host_inspect(w->hosts->host);
+    }
+    WORLD_EACH (h, w)
+        world_fault_set(h, WORLD_CUT_OFF);
     for (uint32_t ms = 0; !scenario_has_failed(s) && !(node && node->status.leader != 0);
          ms += STEP_MS) {
-        scenario_expect(s, ms < HEAL_MS, "nothing was restored");
+        scenario_expect(s, ms < HEAL_MS, "the restored cluster has no leader");
         world_advance(w, STEP_MS);
         node = sim_host_inspect(w->hosts->host);
     }
+    world_advance(w, STEP_MS);
+    world_heal(w);
     return w;
 }
 

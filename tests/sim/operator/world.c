@@ -190,6 +190,7 @@ void world_advance(struct world *w, uint64_t for_ms)
         writers_turn(w);
         liveness_check(w);
         orders_check(w);
+        restorable_check(w);
         uint64_t step_us = w->sim->now_us + STEP_MS * 1000;
         if (w->sim->now_us < end_us)
             sim_run_until(w->sim, step_us < end_us ? step_us : end_us);

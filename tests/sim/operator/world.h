@@ -15,6 +15,7 @@
 #include "tests/sim/directory.h"
 #include "tests/sim/disk_copy.h"
 #include "tests/sim/operator/oracle.h"
+#include "tests/sim/operator/restorable.h"
 #include "tests/sim/operator/tool.h"
 #include "tests/sim/tally.h"
 
@@ -90,6 +91,7 @@ struct world {
     uint64_t unfenced_us[WORLD_SITES]; /* like promoted_us, for `unfence` and `standby switch` */
     uint32_t hidden_from_operator;     /* bit mask of the hosts that commands cannot reach */
     bool is_writing;
+    struct restorable restorable;
     struct tally tally;
     struct oracle oracle;
 };

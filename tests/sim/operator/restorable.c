@@ -1,0 +1,159 @@
+#include "tests/sim/operator/restorable.h"
+
+#include "backup/format/timelines.h"
+#include "base/number.h"
+#include "tests/sim/fake_repository.h"
+#include "tests/sim/operator/world.h"
+#include "tests/sim/scenario.h"
+
+/* ---- the property ---- */
+
+/* Returns how many timelines lie between this one and the last base backup of its history, itself
+ * included. Returns 0 if there is none, or if a record says that its cluster no longer had the
+ * entries after the fork when it began to archive. */
+static uint32_t baseless_count(struct repository *r, struct timeline_record timeline)
+{
+    struct error error;
+    struct base base;
+    uint64_t below = UINT64_MAX;
+    uint32_t count = 0;
+    for (; fetch_base_newest(r, &timeline.id, below, &base, &error) != FETCH_OK; count++) {
+        below = min_u64(below, timeline.parent_index + 1);
+        if (timeline.begin_index > timeline.parent_index + timeline_begins_restore(&timeline) ||
+            timelines_parent(r, &timeline, &error) != FETCH_OK)
+            return 0;
+    }
+    return count;
+}
+
+/* Returns the last write that the epoch's cluster has acknowledged up to a revision, or 0. */
+static uint32_t last_write_find(const struct oracle *o, uint64_t epoch, int64_t revision)
+{
+    for (uint32_t i = o->write_count; i-- > 1;) {
+        const struct oracle_write *write = &o->writes[i];
+        if (write->cluster && write->cluster->epoch == epoch && write->revision <= revision)
+            return i;
+    }
+    return 0;
+}
+
+void restorable_check(struct world *w)
+{
+    struct restorable *state = &w->restorable;
+    struct fake_repository *repository = w->sim->fake_repository;
+    if (state->stall_us != 0 && w->sim->now_us >= state->stall_us)
+        restorable_stall_bases(w, 0);
+    if (state->puts == fake_repository_puts(repository) || w->oracle.rolled_back_us != 0)
+        return;
+    state->puts = fake_repository_puts(repository);
+    struct error error;
+    struct timeline_end end = {};
+    const struct timeline_record current = archive_current(w);
+    struct repository *r = fake_repository_reader_open(repository);
+    uint32_t count = current.number > 0 ? baseless_count(r, current) : 0;
+    ASSERT(count == 0 || timelines_end_find(r, &current, &end, &error));
+    repository_close(r);
+    uint32_t write = last_write_find(&w->oracle, current.epoch, end.pos_revision);
+    if (write == 0 || write == state->write)
+        return;
+    state->write = write;
+    tally_add(&w->tally, "restore across a %s: %s", epoch_reason_name(current.reason),
+              count > 1 ? "and earlier forks" : "alone");
+    if (!oracle_includes(&w->oracle, archive_drill(w), write))
+        sim_fail(w->sim, "write %u is archived on timeline %s, but a restore does not return it",
+                 write, current.id.name);
+}
+
+void restorable_stall_bases(struct world *w, uint64_t for_ms)
+{
+    fake_repository_trap(w->sim->fake_repository,
+                         for_ms > 0 ? FAKE_REPOSITORY_FILTERED : FAKE_REPOSITORY_HEALTHY, "/base/");
+    w->restorable.stall_us = for_ms > 0 ? w->sim->now_us + for_ms * 1000 : 0;
+}
+
+/* ---- scenarios ---- */
+
+constexpr uint64_t FOREVER_MS = 3600000;
+constexpr uint64_t TAKEOVER_MS = 60000;
+
+/* Waits until the property has been checked for a later cluster than `before`, and returns that. */
+static const struct oracle_cluster *await_checked(struct world *w,
+                                                  const struct oracle_cluster *before,
+                                                  const char *what)
+{
+    const struct oracle *o = &w->oracle;
+    for (uint64_t ms = 0;
+         !w->sim->has_failed &&
+         (o->primary == before || o->writes[w->restorable.write].cluster != o->primary);
+         ms += 100) {
+        scenario_expect(w->run, ms < TAKEOVER_MS, "no write after the %s can be restored", what);
+        world_advance(w, 100);
+    }
+    world_advance(w, ORACLE_NOTICE_US / 1000);
+    return o->primary;
+}
+
+static void site_stop(struct world *w, uint32_t site)
+{
+    WORLD_EACH_AT (h, w, site)
+        world_stop(h, false);
+}
+
+/* Every kind of fork, one after another. The last restore crosses all of them. */
+static void test_forks_without_base(struct scenario_run *s)
+{
+    const struct world_shape shape = { .sizes = { 1, 1, 1 }, .streams = prng_below(&s->rng, 2) };
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    struct world *w = world_open(s, &shape);
+    struct world_host *first = &w->hosts[0], *second = &w->hosts[1], *third = &w->hosts[2];
+    const struct oracle_cluster *primary = w->oracle.primary;
+    restorable_stall_bases(w, FOREVER_MS);
+    struct tool_result r = command_switch(first, second, WORLD_PATIENCE_MS);
+    scenario_expect(s, r.code == 0, "the switchover failed: %s", r.output);
+    primary = await_checked(w, primary, "switchover");
+    site_stop(w, 0);
+    site_stop(w, 1);
+    r = command_promote(third, (struct promote_flags){ .forces = true }, WORLD_PATIENCE_MS);
+    scenario_expect(s, r.code == 0, "the promotion failed: %s", r.output);
+    primary = await_checked(w, primary, "promotion");
+    world_start(third, (struct world_flags){ .forces = true });
+    primary = await_checked(w, primary, "forced restart");
+    archive_prune(w, 0);
+    site_stop(w, 2);
+    scenario_expect(s, archive_restore(w, 0, latest), "the restore failed");
+    world_start(first, (struct world_flags){ .follows = false });
+    await_checked(w, primary, "restore");
+    restorable_stall_bases(w, 0);
+    recovery_finish(w);
+    world_close(w);
+}
+
+/* Each automatic restore replays the ones before it. */
+static void test_restores_without_base(struct scenario_run *s)
+{
+    struct world *w =
+        world_open(s, &(struct world_shape){ .sizes = { 3 }, .restoring_initial_count = 3 });
+    world_advance(w, ORACLE_ARCHIVED_US / 1000);
+    const struct oracle_cluster *primary = w->oracle.primary;
+    restorable_stall_bases(w, FOREVER_MS);
+    for (int loss = 0; loss < 3 && !scenario_has_failed(s); loss++) {
+        uint32_t number = archive_current(w).number;
+        WORLD_EACH (h, w)
+            world_wipe(h);
+        WORLD_EACH (h, w)
+            world_start(h, (struct world_flags){ .follows = false });
+        world_advance(w, 2 * ORACLE_HEARTBEAT_TIMEOUT_MS - 500);
+        scenario_expect(s, archive_current(w).number > number,
+                        "the restore has waited for the heartbeat timeout twice");
+        primary = await_checked(w, primary, "automatic restore");
+    }
+    world_close(w);
+}
+
+const struct scenario scenarios_of_forks[] = {
+    { "forks-without-base", "a restore crosses timelines that have no base backup",
+      test_forks_without_base, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "restores-without-base", "so does an automatic one, which waits for the heartbeat only once",
+      test_restores_without_base, .nodes = 3, .backup = ARCHIVE_ONLY },
+    {},
+};
