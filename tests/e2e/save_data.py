@@ -31,7 +31,7 @@ import types
 from harness import layout
 from harness.backup import Backup, wait_archived
 from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, run, wait_until
-from harness.saved import COMPRESSIBLE, DATA, LEASE, SavedNode, fill_journal, fill_store, key_flags
+from harness.saved import COMPRESSIBLE, DATA, SavedNode, fill_journal, fill_store, key_flags
 from save_sites import SITES, save_site
 
 

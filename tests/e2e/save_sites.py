@@ -55,7 +55,8 @@ def write_members(site):
     for node in n2, n3:
         flush(node)
     fill_journal(n2)
-    holdfastctl(n2.endpoint, "undo", "1", "--yes")
+    deletion = json.loads(holdfastctl(n2.endpoint, "del", "journal/0", "-w", "json").stdout)["header"]["revision"]
+    holdfastctl(n2.endpoint, "undo", "--prefix=journal/", f"--since={deletion}", "--yes")
     holdfastctl(n3.endpoint, "user", "add", "bob:pass")
     leader = leader_of(cluster)
     leader.kill()

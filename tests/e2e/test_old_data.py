@@ -14,9 +14,9 @@ from harness import layout
 from harness.backup import restore_member, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, run
 from harness.rpc import Client
-from save_data import COMPRESSIBLE, DATA, LEASE, SavedNode, key_flags, save_schema
+from harness.saved import COMPRESSIBLE, DATA, LEASE, RELEASES, SavedNode, key_flags
+from save_data import save_schema
 
-RELEASES = ["1.0"]
 SAVED = [name + suffix for name in RELEASES for suffix in ("", "-encrypted")]
 OLDER = "was written by an older version"
 
