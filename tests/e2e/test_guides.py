@@ -78,6 +78,7 @@ def test_standbys_from_the_start(machines):
         mkdir .config; ln -s ~/prod/operator .config/holdfast""")
     machines.take(steps_of("how-to/set-up-standbys.md")[-1])
     machines.follow("add-an-application")
+    machines.sh("grep ^endpoints: prod/app/context.yaml | grep -o https | wc -l", "6")
     machines.follow("switch-over")
     machines.sh("holdfastctl --context prod/app put app/region second", "OK")
 

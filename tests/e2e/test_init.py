@@ -123,6 +123,9 @@ def test_a_new_machine_gets_the_settings_files_and_revocations(prod):
     assert settings("s1")["encryption-key"] == "file:/etc/holdfast/key" and (prod / "s1/key").read_bytes() == b"\0\xff"
     assert settings("s1")["log-outputs"] == ["stderr", "/a, b"] and "quota-backend-bytes" not in settings("s1")
     assert "AGE-SECRET" in (prod / "n1/backup.keys").read_text()
+    assert settings("n1")["other-region-client-urls"] == "https://10.1.0.1:2379"
+    context = yaml.safe_load((prod / "app/context.yaml").read_text())
+    assert "10.1.0.1" not in context["endpoints"], "the regions may not reach each other"
 
 
 def test_what_is_deleted_is_revoked(prod):

@@ -326,15 +326,18 @@ static const char *line_of(const char *key, const char *value)
     return value[0] != '\0' ? str_format("%s: %s\n", key, description_quote(value)) : "";
 }
 
-static const char *context_of(const struct deployment *d, const char *stem, const char *repository)
+static const char *context_of(const struct deployment *d, const char *stem, const char *repository,
+                              bool joins_regions)
 {
+    const char *members = list_of(&d->description, ROLE_MEMBER, LIST_CLIENT_URLS);
+    const char *standbys = list_of(&d->description, ROLE_STANDBY, LIST_CLIENT_URLS);
     return str_format(
         "# Defaults for the flags of holdfastctl, generated from " DESCRIPTION_FILE ".\n"
         "# Paths are relative to this file.\n"
         "%s%scacert: " DEPLOYMENT_CA_FILE "\ncert: %s.crt\nkey: %s.key\n%s%s",
-        line_of("endpoints", list_of(&d->description, ROLE_MEMBER, LIST_CLIENT_URLS)),
-        line_of("standby-endpoints", list_of(&d->description, ROLE_STANDBY, LIST_CLIENT_URLS)),
-        stem, stem, line_of("repository", repository),
+        line_of("endpoints", joins_regions ? str_join(members, ",", standbys) : members),
+        line_of("standby-endpoints", joins_regions ? "" : standbys), stem, stem,
+        line_of("repository", repository),
         line_of("keys", repository[0] != '\0' ? "recovery.key" : ""));
 }
 
@@ -381,6 +384,7 @@ static const char *configuration_of(const struct deployment *deployment, const s
         { "initial-cluster-token", deployment->ledger.first->fields[0] },
         { "initial-cluster-state", m->role == ROLE_MEMBER ? "primary" : "" },
         { is_spare ? "spare" : "standby-of", list_of(d, other, LIST_PEER_URLS) },
+        { "other-region-client-urls", is_spare ? "" : list_of(d, other, LIST_CLIENT_URLS) },
         { "if-empty", is_spare ? "" : "join" },
         { "added-at", added_at_of(deployment, m) },
         { "cert-file", NODE_FILE(DEPLOYMENT_CERT_FILE) },
@@ -456,10 +460,12 @@ static bool machine_generate(struct deployment *d, const struct machine *m)
 
 static bool client_generate(struct deployment *d, const char *name)
 {
+    bool joins_regions = description_count(&d->description, ROLE_STANDBY) > 0 &&
+                         files_text(&d->files, DEPLOYMENT_CONNECTED_FILE);
     files_put(&d->files, str_format("%s/" DEPLOYMENT_CA_FILE, name),
               files_get(&d->files, "operator/" DEPLOYMENT_CA_FILE), 0644);
     files_put(&d->files, str_format("%s/" CONTEXT_FILE, name),
-              slice_of_text(context_of(d, "client", "")), 0644);
+              slice_of_text(context_of(d, "client", "", joins_regions)), 0644);
     return authority_certify(d, str_format("%s/client", name), name, "");
 }
 
@@ -492,7 +498,7 @@ static bool operator_generate(struct deployment *d)
         deployment_advise(d, policy_advice(files_path(&d->files, "operator")));
     policy_put_for_witness(&d->files, "operator/", witness);
     files_put(&d->files, "operator/" CONTEXT_FILE,
-              slice_of_text(context_of(d, "root", operator_url(d))), 0644);
+              slice_of_text(context_of(d, "root", operator_url(d), false)), 0644);
     return authority_certify(d, "operator/root", "root", "");
 }
 

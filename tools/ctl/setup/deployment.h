@@ -23,6 +23,8 @@
 
 #define DEPLOYMENT_DATA_DIR      "/var/lib/holdfast/data"
 #define DEPLOYMENT_OVERRIDE_FILE "override.yaml"
+/* Exists once the regions have been seen to reach each other. Clients then get both. */
+#define DEPLOYMENT_CONNECTED_FILE "operator/regions-connected"
 /* On a machine. The first two are in operator/ too. */
 #define DEPLOYMENT_CA_FILE   "ca.crt"
 #define DEPLOYMENT_CRL_FILE  "revoked.crl"

@@ -94,8 +94,49 @@ static bool files_install(struct apply *a, const struct plan_machine *m, const c
     return remote_install(remote_of(a, m), first, restarts, a->deployment.error);
 }
 
+/* Whether there are standbys, and each of them replicates directly from a member. */
+static bool regions_are_connected(struct apply *a)
+{
+    static const Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    CTL_ARENA(arena);
+    struct ctl_error ignored;
+    bool has_standby = false;
+    EACH_MACHINE_IN (m, a, UINT64_MAX) {
+        if (m->role == ROLE_SPARE || m->role == a->plan.primary)
+            continue;
+        const Holdfastpb__StandbyResponse *r =
+            m->answers ? standby_call(observe_node(a, m), &request, &arena, &ignored) : nullptr;
+        if (!r || !r->is_standby || r->member[0] == '\0')
+            return false;
+        has_standby = true;
+    }
+    return has_standby;
+}
+
+/* An old primary that its successor cannot reach would take the writes of clients that have both
+ * regions. A later outage changes nothing, since that is when they need the other one. */
+static void regions_record(struct apply *a)
+{
+    struct deployment *d = &a->deployment;
+    bool is_recorded = files_text(&d->files, DEPLOYMENT_CONNECTED_FILE);
+    if (description_count(&d->description, ROLE_STANDBY) == 0) {
+        if (is_recorded)
+            files_put(&d->files, DEPLOYMENT_CONNECTED_FILE, (struct slice){}, 0644);
+    } else if (!is_recorded && regions_are_connected(a)) {
+        files_put(&d->files, DEPLOYMENT_CONNECTED_FILE,
+                  slice_of_text("While this file exists, clients get both regions' endpoints.\n"),
+                  0644);
+        if (d->description.clients[0] != '\0')
+            deployment_advise(d,
+                              "The regions reach each other. Give the applications the endpoints "
+                              "in their context.yaml,\nand they will follow a failover.");
+    }
+}
+
 bool steps_record(struct apply *a, bool is_applied)
 {
+    if (!is_applied)
+        regions_record(a);
     if (!deployment_commit(&a->deployment, is_applied))
         return false;
     EACH_MACHINE_IN (m, a, UINT64_MAX)
