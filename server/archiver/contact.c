@@ -90,11 +90,15 @@ static void peer_turn(struct contact_peer *p, uint64_t now_ms)
         io_wake_at(p->contact->io, p->not_before_ms);
 }
 
+/* A query in flight may be about to time out, although the network works again. */
 void contact_refresh(struct contact *c)
 {
     for (size_t i = 0; i < c->peer_count; i++) {
-        c->peers[i].is_asked = false;
-        c->peers[i].not_before_ms = 0;
+        struct contact_peer *p = &c->peers[i];
+        if (p->is_querying)
+            node_log_close(c->node, p->request.channel);
+        p->is_querying = p->is_asked = false;
+        p->not_before_ms = 0;
     }
 }
 

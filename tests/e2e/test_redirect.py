@@ -1,11 +1,14 @@
 """holdfastctl follows a member that sends it elsewhere. The simulator tests when a member does that."""
 
 import concurrent.futures
+import contextlib
+import json
+import subprocess
 
 import grpc
 import pytest
 
-from harness.cluster import Cluster, holdfastctl
+from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, wait_until
 
 
 class Redirector(grpc.GenericRpcHandler):
@@ -46,3 +49,34 @@ def test_a_redirected_request_is_repeated_on_the_next_endpoint(lagging, command,
 def test_the_error_says_what_to_do_if_there_is_no_other_endpoint(lagging):
     done = holdfastctl(lagging[0], "--command-timeout=500ms", "put", "k", "v", check=False)
     assert done.returncode != 0 and b"use another endpoint" in done.stderr
+
+
+@contextlib.contextmanager
+def running(endpoints, *command):
+    with subprocess.Popen([HOLDFASTCTL, "--endpoints", endpoints, *command], stdout=subprocess.PIPE, text=True) as p:
+        try:
+            yield p
+        finally:
+            p.kill()
+
+
+def test_holdfastctl_and_the_library_follow_a_switchover(archived, standby):
+    """`holdfastctl lock` holds its lock through libholdfast, which ends the command if the lease is lost."""
+    both = f"{standby.start().wait_ready().endpoint},{archived.endpoints}"
+    holdfastctl(both, "put", "followed", "before")
+    with running(both, "watch", "followed", "--rev=1") as watch, running(both, "lock", "--ttl=10", "name") as lock:
+        key = lock.stdout.readline().strip()
+        assert [watch.stdout.readline() for _ in range(3)] == ["PUT\n", "followed\n", "before\n"]
+        holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
+        holdfastctl(f"{archived.endpoints},{standby.endpoint}", "put", "followed", "after")
+        assert [watch.stdout.readline() for _ in range(3)] == ["PUT\n", "followed\n", "after\n"]
+
+        left_s = []
+
+        def is_renewed():
+            reply = holdfastctl(standby.endpoint, "lease", "timetolive", key.removeprefix("name/"), "-w", "json")
+            left_s.append(json.loads(reply.stdout)["ttl"])
+            assert left_s[-1] >= 0, "the lease has expired"
+            return left_s[-1] > min(left_s)
+        wait_until(is_renewed, "the lease is not renewed")
+        assert lock.poll() is None

@@ -724,7 +724,17 @@ static bool is_old_region_fenced(struct scenario_run *s)
     return true;
 }
 
-/* Only the old members dial. Their clients are waiting before there is a leader. */
+static bool old_region_has_leader(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < NODES; i++) {
+        const struct node *node = sim_host_node(scenario_host(s, i));
+        if (node && node_leads(node))
+            return true;
+    }
+    return false;
+}
+
+/* Only the old members dial, and they get through only once their clients are waiting. */
 static void test_restart_without_archive(struct scenario_run *s)
 {
     struct context t = { .scenario_run = s };
@@ -734,12 +744,16 @@ static void test_restart_without_archive(struct scenario_run *s)
         sim_host_cut_power(scenario_host(s, i));
     fail_over(&t);
     archive_cut(s, true);
+    regions_partition(s);
     for (uint32_t i = 0; i < NODES; i++)
         scenario_start_node(s, i);
     scenario_reconnect(s);
+    wait_until(&t, old_region_has_leader, "the old region has no leader");
     struct scenario_op *puts[NODES];
     for (uint32_t i = 0; i < NODES; i++)
         puts[i] = scenario_begin_put(s, i, "key", "lost");
+    scenario_advance(s, 5 * (uint64_t)STEP_MS);
+    scenario_unblock_all(s);
     for (uint32_t i = 0; i < NODES; i++)
         scenario_expect(s, !scenario_await(s, puts[i])->is_ok, "the old region accepted a write");
     wait_until(&t, is_old_region_fenced, "the old region was not fenced");

@@ -1,4 +1,4 @@
-"""Builds application.go, with the client in tests/interop/go.mod or else the version in $ETCD_CLIENT, such as v3.5.37."""
+"""Builds application.go with the client in tests/interop/go.mod, or the version in $ETCD_CLIENT, such as v3.5.37."""
 
 import os
 import pathlib
