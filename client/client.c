@@ -8,6 +8,7 @@
 #include "auth.pb-c.h"
 #include "client/client_internal.h"
 #include "client/dial.h"
+#include "proto/etcd_error.h"
 #include "proto/pb_arena.h"
 #include "rpc/wire/tls.h"
 
@@ -343,6 +344,16 @@ static bool call_may_retry(const struct client_method *method,
     return method->reads_only || !result->reached_server;
 }
 
+/* Whether the call was redirected for a reason that lasts until an operator acts. If all endpoints
+ * give the same one, they are all of one region, so no switchover is about to help. */
+static bool redirect_is_lasting(const struct client_method *method, const char *message)
+{
+    return strstr(message, ETCD_REDIRECT_TEXT) == message &&
+           (strstr(message, etcd_error_text(ETCD_E_NO_AUTH)) ||
+            (!method->reads_only && (strstr(message, etcd_error_text(ETCD_E_STANDBY)) ||
+                                     strstr(message, etcd_error_text(ETCD_E_MOVED)))));
+}
+
 bool client_was_rejected(const struct client *c)
 {
     return c->was_rejected;
@@ -391,6 +402,7 @@ static bool client_call_packed(struct client *c, const struct client_method *met
     round_begin(c, 0);
     char name[CLIENT_ENDPOINT_BYTES_MAX] = "";
     struct client_error cause = { .message = "" };
+    bool is_futile = true;
     for (size_t failures = 0;; failures++) {
         client_attempt(c, method, request, &deadline_ms, ret_result);
         if (c->round == 0 || ret_result->from_server ||
@@ -405,11 +417,14 @@ static bool client_call_packed(struct client *c, const struct client_method *met
             break;
         if (!call_may_retry(method, ret_result))
             return ret_result->error.code == GRPC_OK;
+        is_futile = is_futile && redirect_is_lasting(method, ret_result->error.message) &&
+                    (failures == 0 || strcmp(ret_result->error.message, cause.message) == 0);
         if (failures == 0 || clock_now_ms() < deadline_ms) {
             memcpy(name, client_endpoint(c), sizeof name);
             cause = ret_result->error;
         }
-        if (c->options.tries_once || !client_next_endpoint(c, deadline_ms))
+        if (c->options.tries_once || !client_next_endpoint(c, deadline_ms) ||
+            (is_futile && c->round > 0))
             break;
     }
     /* Return an error from the server unchanged. Otherwise use etcd's text for a missed deadline,

@@ -4,7 +4,8 @@
  * cycles through the other endpoints until the call's deadline. This is always safe for reads. A
  * write is retried only if the cluster cannot have acted on it, because no connection was
  * established, or the server refused the stream or redirected the call (server/api/redirect.h).
- * Otherwise the call fails with an unknown outcome.
+ * Otherwise the call fails with an unknown outcome. A write fails after one round if all endpoints
+ * are standbys, or all are fenced.
  * The first round passes over members that have no leader.
  * Connection attempts overlap, so a frozen endpoint does not cost the whole dial timeout (dial.h).
  *

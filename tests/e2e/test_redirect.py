@@ -51,6 +51,11 @@ def test_the_error_says_what_to_do_if_there_is_no_other_endpoint(lagging):
     assert done.returncode != 0 and b"use another endpoint" in done.stderr
 
 
+def test_a_write_does_not_wait_if_all_endpoints_are_standbys(standby):
+    done = holdfastctl(standby.start().wait_ready().endpoint, "--command-timeout=1h", "put", "k", "v", check=False)
+    assert b"this is a standby" in done.stderr and b"use another endpoint" in done.stderr
+
+
 @contextlib.contextmanager
 def running(endpoints, *command):
     with subprocess.Popen([HOLDFASTCTL, "--endpoints", endpoints, *command], stdout=subprocess.PIPE, text=True) as p:
