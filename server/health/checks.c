@@ -362,8 +362,9 @@ static void check_archive(const struct check *c, const Holdfastpb__BackupStats *
     else if (b->error[0] != '\0')
         health_note(c, HEALTH_WARNING, fix, "the last operation on the repository failed");
     else if (b->restorable_ms == 0)
-        health_note(c, HEALTH_WARNING, "Wait for the first base backup, and run doctor again.",
-                    "there is no restore point yet");
+        health_note(c, HEALTH_WARNING,
+                    "Wait for it; `holdfastctl backup status` shows what can be restored.",
+                    "the current timeline has no base backup yet");
     else if (b->verification_age_ms == 0)
         health_note(c, HEALTH_UNKNOWN,
                     "Run doctor again once the leader has scanned the repository.",

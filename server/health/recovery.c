@@ -187,7 +187,9 @@ static void disks_judge(const struct check *c, struct health_recovery *r)
     } else if (health_has_other_keys(c, h->leader)) {
         answer(r, HEALTH_FAILED, "the backup is encrypted to other keys than yours");
     } else if (b->restorable_ms == 0) {
-        answer(r, HEALTH_FAILED, "there is no restore point yet");
+        /* A later epoch can be restored from its parent's, which the leader does not check. */
+        answer(r, epoch_of(h->view->term) == 0 ? HEALTH_FAILED : HEALTH_UNKNOWN,
+               "the current timeline has no base backup yet");
     } else if (b->error[0] != '\0' || b->fence_error[0] != '\0' ||
                b->behind_ms > HEALTH_ARCHIVE_BEHIND_MS_MAX) {
         answer(r, HEALTH_UNKNOWN, "the leader's access to the repository is failing");

@@ -42,6 +42,8 @@ static struct ctl_probes members_probe(const struct ctl *ctl,
 
 /* ---- signs of life ---- */
 
+#define ARCHIVE_HINT "If the archive is lost or has a gap, run `standby promote --without-archive`"
+
 static bool refuse(struct ctl_error *ret_error, const char *sign, const char *where)
 {
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -117,13 +119,14 @@ static bool silence_wait(const struct ctl *ctl, uint64_t began_ms,
         revision = r->header->revision;
         if (now_ms > progress_ms + l->timeout_ms + STANDBY_TIMEOUT_MS)
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                            "cannot tell whether the old cluster is alive: %s. If the archive is "
-                            "lost, run `standby promote --without-archive`",
+                            "cannot tell whether the old cluster is alive: %s. " ARCHIVE_HINT,
                             why_unknown(r));
         if (!is_explained && now_ms >= began_ms + BRIEF_PROBE_MS) {
             is_explained = true;
             if (l->error[0] != '\0' || r->archive_error[0] != '\0')
-                printf("Cannot check the old cluster's heartbeat yet: %s.\n", why_unknown(r));
+                printf("Still waiting to see whether the old cluster is alive: %s. " ARCHIVE_HINT
+                       ".\n",
+                       why_unknown(r));
             else
                 printf("Waiting until the old cluster has written no heartbeat for %" PRIu32
                        " s.\n",

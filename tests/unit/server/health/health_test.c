@@ -470,7 +470,7 @@ Test(health, backups_are_judged_by_the_leader)
     leader->verification_age_ms = 8 * DAY_MS;
     expect("backups", HEALTH_WARNING, "not been verified for 8 days");
     leader->restorable_ms = 0;
-    expect("backups", HEALTH_WARNING, "no restore point yet");
+    expect("backups", HEALTH_WARNING, "no base backup yet");
     leader->behind_ms = 61000;
     expect("backups", HEALTH_FAILED, "61 s behind");
     responses[0].stats.backup = NULL;
@@ -734,7 +734,7 @@ Test(health, losing_all_disks_needs_a_tested_backup)
     backup->error = text("access denied");
     expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_UNKNOWN, "is failing");
     backup->restorable_ms = 0;
-    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_FAILED, "no restore point");
+    expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_FAILED, "no base backup");
     backup->failed_verification_age_ms = 1;
     expect_recovery(HEALTH_DISASTER_DISKS, HEALTH_FAILED, "has failed");
 }
