@@ -37,6 +37,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "server/archiver/internal.h"
 
 enum { RETRY_MS_MIN = 250, RETRY_MS_MAX = 5000 };
@@ -79,10 +80,26 @@ bool archive_slot_lags(const struct archive *a)
            (slot->index < wanted->index || slot->base_index < wanted->base_index);
 }
 
+/* Each standby stops streaming after the batch that has a switchover's fence. If one of them got an
+ * entry more than the promoted one, the new cluster would need a second timeline record. */
+static bool slot_is_held(struct archive *a)
+{
+    constexpr uint64_t HOLD_MS = 500;
+    uint64_t now_ms = io_now_ms(a->options.io);
+    if (!node_succession(a->options.node)->fence.is_switchover)
+        a->slot_held_ms = 0;
+    else if (a->slot_held_ms == 0)
+        a->slot_held_ms = now_ms + HOLD_MS;
+    if (now_ms >= a->slot_held_ms)
+        return false;
+    a->wake_ms = min_u64(a->wake_ms, a->slot_held_ms);
+    return true;
+}
+
 static void slot_turn(struct archive *a)
 {
     bool is_due = archive_slot_lags(a) || (a->slot_needs_entry && a->wanted.timeline[0] != '\0');
-    if (a->slot_in_flight || !is_due || !node_leads(a->options.node))
+    if (slot_is_held(a) || a->slot_in_flight || !is_due || !node_leads(a->options.node))
         return;
     a->slot_needs_entry = false;
     a->slot_request = (struct request){ .done = on_slot_moved };

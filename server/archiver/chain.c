@@ -69,7 +69,8 @@ static bool waits_for_record(const struct archive *a)
  */
 static bool is_uncompared(const struct archive *a)
 {
-    return ship_awaits_scan(a) && archive_slot(a)->index <= a->chain.opened.index;
+    return ship_awaits_scan(a) && archive_slot(a)->index <= a->chain.opened.index &&
+           !a->chain.now.has_compared_new;
 }
 
 /* Whether the cluster has restarted, and has not skipped terms since (epoch.h). A follower becomes
@@ -308,11 +309,16 @@ static void on_foreign_entries(struct archive *a)
 static void compare(struct archive *a, uint64_t now_ms)
 {
     const struct chain_check *c = &a->chain.check;
-    if (archive_log_lacks(a, c->end.pos, c->end.pos_revision))
-        on_foreign_entries(a);
-    else
-        a->chain.now.compared = c->head.current.number;
     a->chain.now.check_ms = now_ms;
+    if (archive_log_lacks(a, c->end.pos, c->end.pos_revision)) {
+        on_foreign_entries(a);
+        return;
+    }
+    a->chain.now.compared = c->head.current.number;
+    if (c->is_adoptable && !c->view.has_timeline) { /* clients are waiting for that */
+        adopt(a, now_ms);
+        a->chain.now.has_compared_new = a->chain.is_submitting;
+    }
 }
 
 static void verdict_execute(struct archive *a, uint64_t now_ms)

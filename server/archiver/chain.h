@@ -68,6 +68,7 @@ struct chain_check {
     enum chain_verdict verdict;
     struct chain_sighting sighting; /* for CHAIN_START_IF_DEAD */
     struct timeline_end end; /* also for CHAIN_SUPERSEDED and _COMPARE: of the current timeline */
+    bool is_adoptable;       /* for CHAIN_COMPARE: nothing else stands in the way */
     bool has_appended;
     bool is_withheld;     /* needs_keys has kept it from beginning an archive; sets keys_error */
     bool holds_lease;     /* the cluster was current, and only the operator wants another record */
@@ -101,6 +102,7 @@ struct chain_term {
     bool has_diverged;      /* see chain_diverge */
     struct raft_pos shared; /* if so */
     uint32_t compared;      /* see struct chain_view */
+    bool has_compared_new;  /* its new epoch's timeline, which the first scan need not confirm */
     uint32_t number;        /* of the current record, at the last check */
     struct order order;     /* the request to lift the fence, or the switchover */
     uint64_t order_index;   /* fence.order_index, as last seen */

@@ -91,8 +91,12 @@ static bool verdict_find(struct chain_check *c, struct repository *r, struct err
     if (!head_find(c, r, error) || !evidence_find(c, r, &evidence, error))
         return false;
     c->verdict = chain_rule(&c->view, &c->head, &evidence);
-    if (c->verdict == CHAIN_COMPARE)
+    if (c->verdict == CHAIN_COMPARE) {
+        struct chain_view compared = c->view;
+        compared.compared = c->head.current.number;
+        c->is_adoptable = chain_rule(&compared, &c->head, &evidence) == CHAIN_ADOPT;
         return timelines_end_find(r, &c->head.current, &c->end, error);
+    }
     if (c->verdict == CHAIN_START_IF_DEAD)
         return liveness_judge(c, r, error);
     if (c->verdict == CHAIN_SUPERSEDED && c->lost_number == 0 &&

@@ -149,6 +149,7 @@ struct archive {
     uint8_t slot_command[REPL_SLOT_COMMAND_BYTES_MAX];
     bool slot_in_flight;
     bool slot_needs_entry;       /* write it even if it is up to date, to advance the log */
+    uint64_t slot_held_ms; /* the slot is not updated before this; 0: no switchover has begun */
     uint64_t opened_ms;          /* wall clock */
     uint64_t verified_ms;        /* time of the last verification, or the timeline's start */
     struct damage_record damage; /* as last read */

@@ -12,6 +12,7 @@
 constexpr uint64_t SILENCE_MS = UINT64_C(3) * ORACLE_HEARTBEAT_TIMEOUT_MS;
 constexpr uint64_t SLOW_PATIENCE_MS = 120000;
 constexpr uint32_t REQUEST_US = 20000; /* and 100 ms for a listing */
+constexpr uint64_t SWITCHOVER_PAUSE_MS_MAX = 2000;
 constexpr uint64_t FAILOVER_MS_MAX = 5000;
 
 static const struct promote_flags confirmed = { .confirms = true };
@@ -154,6 +155,18 @@ static struct world *distant_open(struct scenario_run *s, uint32_t member_count)
     return w;
 }
 
+static void test_switchover_time(struct scenario_run *s)
+{
+    static const char phrase[] = "Writes were paused for ";
+    struct world *w = distant_open(s, 3);
+    struct tool_result r = command_switch(world_site(w, 0), world_site(w, 1), WORLD_PATIENCE_MS);
+    const char *pause = strstr(r.output, phrase);
+    scenario_expect(
+        s, pause && strtoull(pause + strlen(phrase), nullptr, 10) <= SWITCHOVER_PAUSE_MS_MAX, "%s",
+        r.output);
+    finish(w, 1);
+}
+
 /* There is one old member, because the simulator probes them one after another. */
 static void test_failover_time(struct scenario_run *s)
 {
@@ -183,6 +196,8 @@ const struct scenario scenarios_of_promotions[] = {
       test_primary_returns, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "slow-forced-promotion", "a slow promotion has what a live primary has archived meanwhile",
       test_slow_forced_promotion, .nodes = 2, .backup = ARCHIVE_ONLY },
+    { "switchover-time", "writes pause for 2 s at most, with the latency of a bucket",
+      test_switchover_time, .nodes = 7, .backup = ARCHIVE_ONLY },
     { "failover-time", "a failover takes 5 s at most, with the latency of a bucket",
       test_failover_time, .nodes = 5, .backup = ARCHIVE_ONLY },
     {},

@@ -64,11 +64,9 @@ static bool members_are_silent(const struct ctl *ctl, const Etcdserverpb__Member
     return is_down;
 }
 
-/* The standby may reach members that this machine does not. */
-static bool standby_is_alone(const struct ctl *ctl, struct ctl_error *ret_error)
+/* The standby may reach members that this machine does not. `r` is NULL after a failure. */
+static bool standby_is_alone(const Holdfastpb__StandbyResponse *r, struct ctl_error *ret_error)
 {
-    CTL_ARENA(arena);
-    const Holdfastpb__StandbyResponse *r = standby_require(ctl, nullptr, &arena, ret_error);
     return r && (r->member[0] == '\0' || refuse(ret_error, "serves the standby at", r->member));
 }
 
@@ -104,7 +102,7 @@ static bool silence_wait(const struct ctl *ctl, uint64_t began_ms,
         CTL_ARENA(arena);
         uint64_t now_ms = clock_now_ms();
         const Holdfastpb__StandbyResponse *r = observe(ctl, &arena, ret_error);
-        if (!r)
+        if (!standby_is_alone(r, ret_error))
             return false;
         const Holdfastpb__Liveness *l = r->liveness;
         if (l->alive_age_ms <= now_ms - began_ms)
@@ -144,12 +142,11 @@ bool old_cluster_check(const struct ctl *ctl, const Etcdserverpb__MemberListResp
     *ret_state = OLD_CLUSTER_UNKNOWN;
     if (without_archive)
         return members_are_silent(ctl, list, PROBE_MS_MAX, ret_error) &&
-               standby_is_alone(ctl, ret_error);
+               standby_is_alone(standby_require(ctl, nullptr, &arena, ret_error), ret_error);
     uint64_t began_ms = clock_now_ms();
     return observe(ctl, &arena, ret_error) &&
            members_are_silent(ctl, list, BRIEF_PROBE_MS, ret_error) &&
-           silence_wait(ctl, began_ms, ret_state, ret_error) &&
-           (*ret_state == OLD_CLUSTER_FENCED || standby_is_alone(ctl, ret_error));
+           silence_wait(ctl, began_ms, ret_state, ret_error);
 }
 
 /* ---- fencing ---- */
