@@ -1,29 +1,69 @@
 #include "backup/restore/time_spec.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/assert.h"
 #include "base/duration.h"
+#include "base/slice.h"
 
 enum { DURATION_BYTES_MAX = 32 };
 
+/* Days and weeks have a fixed length, whatever the time zone does. */
+static const struct {
+    const char *names[4];
+    const char *unit; /* of duration_parse */
+    uint64_t factor;
+} units[] = {
+    { { "sec", "secs", "second", "seconds" }, "s", 1 },
+    { { "min", "mins", "minute", "minutes" }, "m", 1 },
+    { { "hr", "hrs", "hour", "hours" }, "h", 1 },
+    { { "d", "day", "days" }, "h", 24 },
+    { { "w", "week", "weeks" }, "h", 168 },
+};
+
+/* Consumes a number and its unit, such as "1.5h" or "2 minutes ". */
+static bool term_parse(const char **at, uint64_t *ret_ms)
+{
+    char duration[DURATION_BYTES_MAX];
+    const char *number = *at, *why;
+    size_t digits = strspn(number, "0123456789.");
+    const char *name = number + digits + strspn(number + digits, " ");
+    struct slice unit = slice_of(name, strcspn(name, "0123456789. "));
+    uint64_t factor = 1;
+    *at = name + unit.size + strspn(name + unit.size, " ");
+    for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
+        for (size_t n = 0; n < 4 && units[i].names[n] != NULL; n++) {
+            if (slice_is_text(unit, units[i].names[n])) {
+                unit = slice_of_text(units[i].unit);
+                factor = units[i].factor;
+            }
+        }
+    }
+    if (digits == 0 || digits + unit.size >= sizeof duration)
+        return false;
+    snprintf(duration, sizeof duration, "%.*s%.*s", (int)digits, number, (int)unit.size,
+             (const char *)unit.data);
+    return duration_parse(duration, ret_ms, &why) && !ckd_mul(ret_ms, *ret_ms, factor);
+}
+
 static bool ago_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
 {
-    static const char end[] = " ago";
-    char duration[DURATION_BYTES_MAX];
-    const char *why;
-    uint64_t ms;
-    size_t size = strlen(text);
-    if (size < sizeof end || size - (sizeof end - 1) >= sizeof duration ||
-        strcmp(text + size - (sizeof end - 1), end) != 0)
-        return false;
-    snprintf(duration, sizeof duration, "%.*s", (int)(size - (sizeof end - 1)), text);
-    if (!duration_parse(duration, &ms, &why) || ms > now_ms)
-        return false;
-    *ret_wall_ms = now_ms - ms;
+    do {
+        uint64_t ms;
+        if (!term_parse(&text, &ms) || ckd_sub(&now_ms, now_ms, ms))
+            return false;
+    } while (strcmp(text, "ago") != 0);
+    *ret_wall_ms = now_ms;
     return true;
+}
+
+bool time_spec_is_duration(const char *text)
+{
+    uint64_t wall_ms;
+    return ago_parse(text, UINT64_MAX, &wall_ms);
 }
 
 /* Parses ".345" as 345. Without a fraction, leaves *ret_ms as it is. */
@@ -69,7 +109,10 @@ static bool parse(const char *text, uint64_t now_ms, bool is_end, uint64_t *ret_
     int64_t offset_s = 0;
     if (ago_parse(text, now_ms, ret_wall_ms))
         return true;
-    const char *at = strptime(text, "%Y-%m-%d", &when);
+    static const char yesterday[] = "yesterday ";
+    bool is_yesterday = strncmp(text, yesterday, sizeof yesterday - 1) == 0;
+    text += is_yesterday ? sizeof yesterday - 1 : 0;
+    const char *at = is_yesterday ? NULL : strptime(text, "%Y-%m-%d", &when);
     bool has_date = at != NULL && (*at == 'T' || *at == ' ');
     at = strptime(has_date ? at + 1 : text, "%H:%M", &when);
     if (at == NULL)
@@ -89,6 +132,7 @@ static bool parse(const char *text, uint64_t now_ms, bool is_end, uint64_t *ret_
         return false;
     if (!has_date)
         date_default(&when, now_ms, is_local, offset_s);
+    when.tm_mday -= is_yesterday;
     int64_t seconds = (is_local ? mktime(&when) : timegm(&when)) - offset_s;
     if (seconds < 0)
         return false;

@@ -103,6 +103,7 @@ def test_bulk_changes_are_listed_with_a_sample(page):
         page.open(console(node, "changes"))
         page.shows("details pre", "Key:    board/00\nBefore: <b>a post</b>\nAfter:  (deleted)")
         assert page.text("summary").endswith('40 keys deleted under "board/"')
+        assert page.text("details p") == "None of the 40 keys remain."
         page.open("about:blank")
 
 

@@ -426,7 +426,7 @@ def test_large_values_are_restored_from_before_a_gap(saved, backup):
                         saved.endpoints)
     assert "Restored  2 of 2 keys" in output
     output = backup.ctl("undo", "--endpoints", saved.endpoints, "--prefix=l", f"--since={revision}", "--by=x", check=False)
-    assert "Error" in output and "Changes" not in output, "undo has read past the gap"
+    assert "Error" in output and "Selected" not in output, "undo has read past the gap"
 
 
 def test_foreign_and_unsigned_restore_points_are_rejected(saved, backup):

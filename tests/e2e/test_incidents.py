@@ -44,7 +44,7 @@ def test_bulk_changes_are_listed_and_only_alerts_warn():
             findings = str(holdfastctl(cluster.endpoints, "doctor", check=False))
             assert "holdfastctl undo 2" in findings and "secret/" not in findings
             listing = holdfastctl(follower.endpoint, "undo").stdout.decode()
-            assert 'Jaccard 0.70, news/000: "{\\"title' in listing and listing.count("(ALERT)") == 1
+            assert '70% of the keys there remain; news/000: "{\\"title' in listing and listing.count("(ALERT)") == 1
             rpc.kv.Compact(etcdrpc.CompactionRequest(revision=deleted[0]))
         assert b"no sample: the history has been compacted" in holdfastctl(follower.endpoint, "undo").stdout
         old, new = json.loads(holdfastctl(follower.endpoint, "undo", "-w", "json").stdout)["incidents"]

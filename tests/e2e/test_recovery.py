@@ -65,7 +65,7 @@ def test_a_prefix_that_was_deleted_by_mistake_is_restored(archived, repository):
     endpoints = archived.endpoints
     fill(archived.nodes[0], "board/", 250)
     lease = json.loads(holdfastctl(endpoints, "lease", "grant", "600", "-w", "json").stdout)["ID"]
-    holdfastctl(endpoints, "put", "board/lock", "mine", f"--lease={lease:x}")
+    holdfastctl(endpoints, "put", f"board/lock/{lease:x}", "mine", f"--lease={lease:x}")
     holdfastctl(endpoints, "put", "elsewhere", "before")
     holdfastctl(endpoints, "del", "board/", "--prefix")
     holdfastctl(endpoints, "put", "elsewhere", "after")
@@ -88,7 +88,7 @@ def test_a_prefix_that_was_deleted_by_mistake_is_restored(archived, repository):
 
     output = ctl(*back)
     assert "Restored  249 of 251 keys\n" in output
-    assert "1 had a lease and were skipped" in output
+    assert "1 were locks" in output
     values = holdfastctl(endpoints, "get", "", "--prefix", "--print-value-only").stdout.decode()
     assert values.splitlines() == [f"text {i}" if i != 5 else "written since"
                                    for i in range(250)] + ["after"]
@@ -130,7 +130,7 @@ def test_the_last_deletion_is_not_looked_for_in_an_archive_that_lags(archived, r
     wait_archived(archived)
     copy_archive(pathlib.Path(repository[7:]), tmp_path / "behind")
     holdfastctl(archived.endpoints, "del", "key")
-    back = ["undo", "--since=4", "--until=0s ago", "--yes", "--prefix", "key", "--endpoints", archived.endpoints, "--repository"]
+    back = ["undo", "--since=5", "--until=0s ago", "--yes", "--prefix", "key", "--endpoints", archived.endpoints, "--repository"]
     assert "the last deletion may be missing" in ctl(*back, f"file://{tmp_path}/behind", check=False)
     ctl(*back, repository)
     assert holdfastctl(archived.endpoints, "get", "key", "--print-value-only").stdout == b"current\n"

@@ -1,10 +1,12 @@
-"""`holdfastctl undo` on a real server. tests/unit/tools/ctl/undo has a larger model of its rules."""
+"""`holdfastctl undo` on a real server. test_undo_model.py and tests/unit/tools/ctl/undo have models of its rules."""
 
 import base64
 import contextlib
 import json
 import math
 import random
+import re
+import shlex
 import subprocess
 
 import pytest
@@ -68,9 +70,9 @@ class World:
     def undo(self, *words):
         return json.loads(holdfastctl(self.cluster.endpoints, *self.command(*words), "-w", "json").stdout)
 
-    def undo_partly(self, *words):
+    def undo_partly(self, *words, **how):
         """Returns the reason for each revision that is left alone."""
-        done = holdfastctl(self.cluster.endpoints, *self.command(*words), "-w", "json", check=False)
+        done = holdfastctl(self.cluster.endpoints, *self.command(*words), "-w", "json", check=False, **how)
         assert done.returncode == 1 and b"not reverted" in done.stderr, done.stderr
         return {left["revision"]: left["reason"] for left in json.loads(done.stdout)["left_alone"]}
 
@@ -139,7 +141,7 @@ def test_random_transactions_among_good_writes(tmp_path):
                 world.send(pb.CompactionRequest(revision=world.revision()))
             is_complete = model_undo(history, world.live)
             world.expected = dict(world.live)
-            words = world.command("--prefix", prefix.decode(), "--since", first, "--by=job", "--yes")
+            words = world.command("--prefix", prefix.decode(), "--since", first, "--by=job", "--short-lived=restore", "--yes")
             for _ in range(1 + (number < 2)):
                 done = holdfastctl(world.cluster.endpoints, *words, check=False)
                 assert done.returncode == (not is_complete) and b"Restored" in done.stdout, done
@@ -157,7 +159,7 @@ def test_incidents_are_undone_together_and_resolved_only_if_nothing_is_left(worl
                      for batch in (own[50:], [own[7], index[keys.index(own[7])]], own[:7] + own[8:50])]
         wait_until(lambda: [i["state"] != "ongoing" for i in world.undo()["incidents"]] == [True] * number)
     world.write("job", {index[107]: b"written since"})
-    assert world.undo_partly(1, 2, "--yes") == {revisions[1]: "changed since"}
+    assert world.undo_partly(1, 2, stdin=b"y\n") == {revisions[1]: "changed since"}
     assert "resolved" not in [incident["state"] for incident in world.undo()["incidents"]]
     world.write("app", {b"b/7": world.expected[b"b/7"], index[107]: world.expected[index[107]]})
     assert world.undo(1, 2, "--yes")["keys_same"] == 202
@@ -173,22 +175,24 @@ def test_the_operators_choices():
             world.write("app", {b"k/many/%d" % i: b"old", b"k/some/%d" % i: b"old"})
         for key in b"k/large/1", b"k/large/2":
             world.write("app", {key: world.random.randbytes(15000)})
-        world.client.put(b"k/lock", b"held", lease=lease)
-        world.expected[b"k/lock"] = b"held"
+        world.client.put(b"k/web", b"up", lease=lease)
+        world.expected[b"k/web"] = b"up"
         ranges = [pb.DeleteRangeRequest(key=b"k/%s/" % name, range_end=b"k/%s0" % name) for name in (b"some", b"many")]
         many = world.send(txn(success=ranges)).header.revision
         large = world.write("job", {b"k/large/1": b"", b"k/large/2": b""})
         created = world.write("job", {b"k/new": b"new"})
-        leased = world.client.put(b"k/lock", b"stolen", lease=lease).header.revision
+        leased = world.client.delete(b"k/web").header.revision
+        holdfastctl(world.cluster.endpoints, "lease", "revoke", f"{lease:x}")
         words = "--prefix=k/", "--since", many, "--yes"
         left = {many: "too large for one transaction", large: "too large for one transaction",
-                created: "only created keys", leased: "had a lease"}
+                created: "only created keys"}
         assert world.undo_partly(*words, "--dry-run") == world.undo_partly(*words) == left and world.revision() == leased
-        assert world.undo_partly(*words, "--split").keys() == {created, leased}
-        assert [left["revision"] for left in world.undo(*words, "--split", "--with-leased")["left_alone"]] == [created]
-        assert world.undo(*words, "--split", "--with-leased", "--with-created")["keys_restored"] == 1
+        assert [left["revision"] for left in world.undo(*words, "--split")["left_alone"]] == [created]
+        assert world.undo(*words, "--split", "--with-created")["keys_restored"] == 1
+        assert world.undo(*words, "--split")["keys_expired"] == 1 and world.client.get(b"k/web") is None
+        assert world.undo(*words, "--split", "--detach-leases")["keys_restored"] == 1
         world.check(b"k/")
-        assert world.client.range(b"k/lock").kvs[0].lease == lease
+        assert world.client.range(b"k/web").kvs[0].lease == 0
 
 
 def test_a_range_deletion_is_told_from_a_transaction(tmp_path):
@@ -299,15 +303,110 @@ def test_compacted_changes_need_the_archive(tmp_path):
     with world_of(f"file://{tmp_path}") as world:
         lease = holdfastctl(world.cluster.endpoints, "lease", "grant", "600").stdout.split()[1]
         world.fill(b"k/", 2)
-        world.client.put(b"k/lock", lease=int(lease, 16))
+        world.client.put(b"k/web", lease=int(lease, 16))
+        world.expected[b"k/web"] = b""
         deleted = world.send(pb.DeleteRangeRequest(key=b"k/", range_end=b"k0")).header.revision
         world.client.compact(deleted, physical=True)
         wait_archived(world.cluster)
         world.client.compact(world.write("app", {b"k/later": b"in another segment"}), physical=True)
         words = "--prefix=k/", "--since", deleted, "--yes"
         assert "compacted" in world.error(*words, "--repository=")
-        assert world.undo("--prefix=k/", "--since=1h ago", "--with-leased", "--dry-run")["keys_pending"] == 3
-        assert world.undo_partly(*words)[deleted] == "had a lease"
+        assert world.undo("--prefix=k/", "--since=1h ago", "--short-lived=restore", "--dry-run")["keys_pending"] == 3
+        assert world.undo(*words)["keys_restored"] == 3 and world.client.range(b"k/web").kvs[0].lease == int(lease, 16)
+        world.check(b"k/")
+
+
+def test_yes_stops_at_changes_that_an_incident_without_a_user_did_not_count(world):
+    keys = world.fill(b"config/", 100)
+    for i, key in enumerate(keys):
+        world.write("job", {key: None if i % 11 == 0 else b"null"})
+    wait_until(lambda: any(i["state"] == "open" for i in world.undo()["incidents"]))
+    revision = world.revision()
+    done = holdfastctl(world.cluster.endpoints, *world.command(1, "--yes"), check=False)
+    assert done.returncode == 1 and b"10 were deleted, not overwritten" in done.stdout and world.revision() == revision
+    selected = shlex.split(re.search(r"^Selected +holdfastctl undo (.*)", done.stdout.decode(), re.M)[1])
+    assert world.undo(*selected, "--yes")["keys_restored"] == 100
+    world.check(b"config/")
+    assert world.undo(1, "--yes")["keys_same"] == 100 and world.undo()["incidents"][0]["state"] == "resolved"
+
+
+def test_finished_jobs_need_a_choice(world):
+    keys = world.fill(b"queue/", 2)
+    since = world.write("job", {keys[0]: None})
+    world.write("app", {b"queue/job": b"work"})
+    finished = world.write("app", {b"queue/job": None})
+    words = "--prefix=queue/", "--since", since, "--yes"
+    assert world.undo_partly(*words)[finished] == "short-lived"
+    world.undo(*words, "--short-lived=leave")
+    world.check(b"queue/")
+    assert world.undo(*words, "--short-lived=restore")["keys_restored"] == 1
+
+
+def test_a_repair_is_marked_and_only_undone_on_request(tmp_path):
+    with world_of(f"file://{tmp_path}") as world:
+        keys = world.fill(b"k/", 30)
+        accident = world.write("job", dict.fromkeys(keys, b"null"))
+        world.undo("--prefix=k/", "--since", accident, "--yes")
+        later = "--prefix=k/", "--since", accident + 1, "--yes"
+        assert "except by an earlier repair" in world.error(*later)
+        world.client.compact(world.write("app", {b"tick": b""}))
+        assert "except by an earlier repair" in world.error(*later)
+        world.check(b"k/")
+        history = holdfastctl(world.cluster.endpoints, "history", "k/1", "--repository", world.url).stdout
+        assert [b"(repair)" in line for line in history.splitlines()] == [False, False, True]
+        assert world.undo(*later, "--with-repairs")["keys_restored"] == 30 and world.client.get(b"k/1") == b"null"
+
+
+def test_a_period_that_moves_needs_marked_repairs(tmp_path):
+    with world_of(f"file://{tmp_path}") as world:
+        world.fill(b"k/", 1)
+        since = world.write("job", {b"k/0": b"null"})
+        world.enable_auth()
+        for words in "user add ann:secret", "role add k", "user grant-role ann k", "role grant-permission k readwrite  --prefix":
+            holdfastctl(world.cluster.endpoints, *world.flags, *words.split(" "))
+        world.flags = ["--user=ann:secret"]
+        error = world.error("--prefix=k/", "--since=2 minutes ago", "--yes")
+        assert "may include an earlier repair" in error and re.search(r'"2 minutes ago" is 20\d\d-', error)
+        assert b"not marked" in holdfastctl(world.cluster.endpoints, *world.command("--prefix=k/", "--since", since, "--yes")).stderr
+        world.check(b"k/")
+
+
+@pytest.mark.parametrize("command", ["undo", "restore"])
+def test_a_lease_that_ends_just_before_the_put_takes_only_its_own_key(tmp_path, command):
+    with world_of(f"file://{tmp_path}") as world:
+        endpoints = world.cluster.endpoints
+        keys = world.fill(b"k/", 2)
+        ending, staying = (int(holdfastctl(endpoints, "lease", "grant", "600").stdout.split()[1], 16) for _ in range(2))
+        for key, lease in (b"k/ending", ending), (b"k/staying", staying), (b"k/lock/%x" % staying, staying):
+            world.client.put(key, lease=lease)
+        world.expected[b"k/staying"] = b""
+        deleted = world.client.delete(b"k/", range_end=b"k0").header.revision
+        wait_archived(world.cluster)
+        port, = free_ports(1)
+        proxy = Tripwire(port, world.cluster.nodes[0].client_port, world.expected[keys[0]],
+                         lambda: holdfastctl(endpoints, "lease", "revoke", f"{ending:x}"))
+        words = [f"--since={deleted}", "--yes"] if command == "undo" else [f"--revision={deleted - 1}"]
+        with contextlib.closing(proxy):
+            done = holdfastctl(f"127.0.0.1:{port}", command, "--prefix=k/", f"--repository={world.url}", *words)
+        assert b"k/lock/%x" % staying in done.stdout and b"may not know of the loss" in done.stdout
+        world.check(b"k/")
+        assert world.client.range(b"k/staying").kvs[0].lease == staying
+
+
+@pytest.mark.parametrize("command", ["undo", "restore"])
+def test_compactions_while_the_backup_is_read_do_not_matter(tmp_path, command):
+    (tmp_path / "repository").mkdir()
+    with world_of(f"file://{tmp_path}/repository") as world:
+        world.fill(b"k/", 3)
+        deleted = world.client.delete(b"k/", range_end=b"k0").header.revision
+        world.client.compact(world.write("app", {b"tick": b""}))
+        wait_archived(world.cluster)
+        client = f"{HOLDFASTCTL} --endpoints {world.cluster.endpoints}"
+        writes = f"mkdir {tmp_path}/once && for i in 1 2 3; do {client} put tick $i; done && {client} compaction {deleted + 4}"
+        gated = f'exec:case "$*" in *rows-*) ({writes}) >/dev/null 2>&1;; esac; exec examples/backup/store {tmp_path}/repository'
+        words = [f"--since={deleted}", "--yes"] if command == "undo" else [f"--revision={deleted - 1}"]
+        holdfastctl(world.cluster.endpoints, command, "--prefix=k/", f"--repository={gated}", *words)
+        assert (tmp_path / "once").exists()
         world.check(b"k/")
 
 
@@ -315,7 +414,7 @@ def test_mistakes(world):
     world.fill(b"k/", 1)
     for words, message in [("--prefix=k/ --since=1", "no key was deleted"), ("--since=1", "both --prefix and --since"),
                            ("--prefix=k/ --since=1 --by=job", "--by needs --repository"), ("7", "no incident 7"),
-                           ("k/", "ID of an incident"), ("7 --prefix=k/", "name incidents"),
+                           ("--prefix=k/ --since=1 --short-lived=yes", "restore or leave"), ("k/", "ID of an incident"), ("7 --prefix=k/", "name incidents"),
                            ("--prefix=k/ --since=2020-01-01T00:00", "or a revision"),
                            ("--prefix=k/ --since=1405", "in the future"), ("--prefix=k/ --since=2099-01-01T00:00", "future")]:
         assert message in world.error(*words.split())

@@ -5,11 +5,22 @@ import { h, number, show, timestamp } from "./dom.js";
 import { isSecret } from "./kubernetes.js";
 
 const POLL_MS = 5000;
+const ALIKE_PERMILLE = 700;
 
 const text = (base64) => readable(decode(base64));
 const score = (permille) => ((permille ?? 0) / 1000).toFixed(2);
 const kindOf = (i) => [i.has_deletions && "deleted", i.has_overwrites && "overwritten"].filter(Boolean).join(" or ");
 const isOpen = (i) => !i.is_resolved && !i.is_ongoing;
+
+// The scores in plain words, as `holdfastctl undo` lists them.
+function effect(i) {
+  const remaining = i.jaccard_permille ?? 0;
+  const words = [
+    i.has_deletions && remaining <= 1000 && (remaining === 0 && !i.has_overwrites
+      ? `None of the ${number(Number(i.keys))} keys remain.` : `${Math.floor(remaining / 10)}% of the keys there remain.`),
+    i.has_overwrites && `The new values ${i.cosine_permille >= ALIKE_PERMILLE ? "resemble" : "are unlike"} the old ones.`];
+  return words.filter(Boolean).join(" ");
+}
 
 function sample({ sample: s, is_compacted: isCompacted }) {
   if (!s) return h("p", { class: "quiet" }, isCompacted ? "No sample: the history has been compacted." : "No sample.");
@@ -29,7 +40,8 @@ function incident(i, all) {
     h("summary", null, `${isAlert ? "Alert: " : ""}${timestamp(Number(i.first_ms ?? 0))}: ${number(Number(i.keys))} keys ` +
       `${kindOf(i)} under "${text(i.prefix)}"${i.user ? ` by ${i.user}` : ""}` +
       (i.is_resolved ? " (resolved)" : i.is_ongoing ? " (ongoing)" : "")),
-    h("div", { class: "runbook" }, h("p", null, `${facts.filter(Boolean).join(", ")}.`), sample(i),
+    h("div", { class: "runbook" }, h("p", null, effect(i)), sample(i),
+      h("p", { class: "quiet" }, `${facts.filter(Boolean).join(", ")}.`),
       isOpen(i) && h("p", null, "To undo it: ", h("code", null, `holdfastctl undo ${i.id}`)),
       isOpen(i) && runs.length > 1 &&
         h("p", null, "To undo all runs: ", h("code", null, `holdfastctl undo ${runs.map((j) => j.id).join(" ")}`))));

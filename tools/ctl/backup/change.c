@@ -22,6 +22,8 @@ static void json_print(FILE *out, const struct change *c, bool shows_value, bool
             c->record.version, c->record.value.size, c->record.lease);
     text_print_json(out, c->user);
     fprintf(out, ",\"request\":\"%016" PRIx64 "\"", c->request_id);
+    if (c->is_repair)
+        fputs(",\"repair\":true", out);
     if (c->timeline) {
         fputs(",\"timeline\":", out);
         text_print_json(out, slice_of_text(c->timeline));
@@ -53,6 +55,8 @@ static void line_print(FILE *out, const struct change *c, bool shows_key, bool s
                 c->record.value.size);
     if (c->record.lease != 0)
         fprintf(out, ", lease %016" PRIx64, (uint64_t)c->record.lease);
+    if (c->is_repair)
+        fputs("  (repair)", out);
     if (c->is_in_doubt)
         fputs("  (in doubt)", out);
     if (c->request_id != 0)

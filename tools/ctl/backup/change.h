@@ -17,6 +17,7 @@ struct change {
     struct slice user;
     uint64_t wall_ms; /* 0: unknown, as are the user and the request */
     uint64_t request_id;
+    bool is_repair; /* by `undo` or `restore` */
     /* For `standby lost`. */
     const char *timeline; /* that has the change; NULL in other commands */
     const char *cause;    /* why the current timeline lacks it */

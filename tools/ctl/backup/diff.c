@@ -4,6 +4,7 @@
 #include "base/arena.h"
 #include "tools/ctl/backup/change.h"
 #include "tools/ctl/backup/target.h"
+#include "tools/ctl/backup/time_note.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/kubernetes/value.h"
@@ -165,6 +166,11 @@ static bool targets_read(struct source *s, struct recovery_target *ret_from,
     if (!target_parse(s, ctl_argument(s->ctl, 0), ret_from, ret_error) ||
         !target_parse(s, ctl_argument(s->ctl, 1), ret_to, ret_error))
         return false;
+    for (size_t i = 0; i < 2; i++) {
+        const struct recovery_target *target = i == 0 ? ret_from : ret_to;
+        if (target->kind == RECOVERY_TARGET_TIME)
+            time_note_print(s->ctl, ctl_argument(s->ctl, i), target->wall_ms);
+    }
     bool is_swapped = ret_from->kind == RECOVERY_TARGET_LATEST ||
                       (ret_to->revision > 0 && ret_from->revision > ret_to->revision) ||
                       (ret_from->kind == ret_to->kind && ret_from->wall_ms > ret_to->wall_ms);

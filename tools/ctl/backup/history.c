@@ -8,6 +8,7 @@
 #include "base/escape.h"
 #include "tools/ctl/backup/change.h"
 #include "tools/ctl/backup/source.h"
+#include "tools/ctl/backup/time_note.h"
 #include "tools/ctl/commands.h"
 
 static const struct flag since_flag =
@@ -45,14 +46,16 @@ static bool key_matches(const struct history *h, struct slice key)
 }
 
 static bool change_add(struct history *h, const struct kv_record *record,
-                       const struct entry_header *entry)
+                       const struct entry_header *entry, struct slice payload)
 {
     if (!ARRAY_RESERVE(h->changes, h->capacity, h->count + 1))
         return false;
     struct change *change = &h->changes[h->count];
     *change = (struct change){ .record = *record,
                                .wall_ms = entry->wall_ms,
-                               .request_id = entry->request_id };
+                               .request_id = entry->request_id,
+                               .is_repair = machine_command_case(payload) ==
+                                            HOLDFASTPB__COMMAND__COMMAND_REPAIR };
     bool has_values = ctl_flag_bool(&h->ctl->args, &change_values_flag);
     if (!has_values)
         change->record.value.data = NULL;
@@ -67,10 +70,9 @@ static bool change_add(struct history *h, const struct kv_record *record,
 static bool on_change(void *owner, const struct kv_record *record, const struct entry_header *entry,
                       struct slice payload)
 {
-    (void)payload;
     struct history *h = owner;
     if (key_matches(h, record->key))
-        h->is_full = !change_add(h, record, entry);
+        h->is_full = !change_add(h, record, entry, payload);
     return !h->is_full;
 }
 
@@ -137,6 +139,7 @@ static bool changes_gather(struct history *h, struct source *s, struct ctl_error
     const char *time = ctl_flag_text(&h->ctl->args, &since_flag);
     if (time[0] != '\0' && !source_recovery_target(time, &since, ret_error))
         return false;
+    time_note_print(h->ctl, time, since.wall_ms);
     if (!timeline_gather(h, s, &since, ret_error))
         return false;
     if (h->count > 1)

@@ -3,14 +3,19 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include "backup/restore/recovery.h"
 #include "base/arena.h"
 #include "base/assert.h"
+#include "base/escape.h"
+#include "base/map.h"
 #include "client/methods.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"
+#include "tools/ctl/etcd/requests.h"
 #include "tools/ctl/kubernetes/undelete.h"
+#include "tools/ctl/undo/lock_key.h"
 
 const struct flag restore_prefix_flag =
     FLAG("prefix", FLAG_TEXT, "", "restore the keys with this prefix into the running cluster");
@@ -20,24 +25,26 @@ const struct flag restore_dry_run_flag =
     FLAG("dry-run", FLAG_BOOL, "false", "print what would change, without changing anything");
 const struct flag restore_overwrite_flag =
     FLAG("overwrite", FLAG_BOOL, "false", "also restore keys whose value has changed");
-const struct flag restore_with_leased_flag =
-    FLAG("with-leased", FLAG_BOOL, "false",
-         "also restore keys that had a lease; they will never expire");
+const struct flag restore_detach_leases_flag =
+    FLAG("detach-leases", FLAG_BOOL, "false",
+         "restore keys whose lease has ended, without a lease; they will never expire");
 
 enum {
     ARENA_BYTES_MAX = 256 << 20,
     ARCHIVE_WAIT_MS = 10000, /* ten times the usual lag */
     ARCHIVE_POLL_MS = 200,
+    PAGE_KEYS = 4096,
 };
 
 struct prefix {
     struct source *source;
-    struct client *client;
+    struct revert_writer writer;
     struct slice prefix;
     struct revert_cluster start; /* when the command began */
+    struct map existing;         /* the hashes of the keys that existed then */
     bool is_dry;
     bool overwrites;
-    bool includes_leased;
+    bool detaches_leases;
     struct kv_view *view;
     struct kv_cursor *cursor;
     struct arena arena; /* for the cursor */
@@ -49,7 +56,9 @@ struct prefix {
         uint64_t same;
         uint64_t missing;
         uint64_t changed;
-        uint64_t leased;
+        uint64_t leased;   /* their lease has ended */
+        uint64_t attached; /* they have been given another since */
+        uint64_t locks;
         uint64_t written;
         uint64_t conflicts; /* modified concurrently by a client */
     } tally;
@@ -69,7 +78,8 @@ static bool item_add(struct prefix *p, struct kv_record *record, struct ctl_erro
         !arena_copy(&p->batch_arena, record->key, &record->key) ||
         !arena_copy(&p->batch_arena, record->value, &record->value))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
-    p->items[p->count++] = (struct revert_item){ .key = record->key, .value = record->value };
+    p->items[p->count++] =
+        (struct revert_item){ .key = record->key, .value = record->value, .lease = record->lease };
     return true;
 }
 
@@ -88,10 +98,6 @@ static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_
         if (*ret_end)
             return true;
         p->tally.keys++;
-        if (record.lease != 0 && !p->includes_leased) {
-            p->tally.leased++;
-            continue;
-        }
         if (!item_add(p, &record, ret_error))
             return false;
         bytes += record.key.size + record.value.size;
@@ -101,8 +107,61 @@ static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_
 
 /* ---- the restore ---- */
 
-/* `start` is the same key as of the start of the command. */
-static void item_judge(struct prefix *p, struct revert_item *item, const struct revert_item *start)
+/* Notes which keys exist, to tell later which ones clients have deleted since. Each page is read at
+ * the latest revision, because an earlier one may be compacted at any time. */
+static bool existing_read(struct prefix *p, struct ctl_error *ret_error)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    uint8_t *end = arena_alloc(&p->arena, p->prefix.size + 1);
+    if (end == NULL)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+    request.key = pb_of_slice(p->prefix.size > 0 ? p->prefix : slice_of("", 1));
+    request.range_end = pb_of_slice(ctl_prefix_end(p->prefix, end));
+    request.keys_only = true;
+    request.limit = PAGE_KEYS;
+    for (;;) {
+        CTL_ARENA(arena);
+        const Etcdserverpb__RangeResponse *page =
+            ctl_ask(p->writer.client, &client_kv_range, &request.base, &arena, ret_error);
+        struct slice key = {};
+        if (page == NULL)
+            return false;
+        for (size_t i = 0; i < page->n_kvs; i++) {
+            key = slice_of_pb(page->kvs[i]->key);
+            if (!map_put(&p->existing, map_key_of(&p->existing, key), p))
+                return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+        }
+        if (!page->more || page->n_kvs == 0)
+            return true;
+        arena_reset(&p->batch_arena);
+        uint8_t *next = arena_zalloc(&p->batch_arena, key.size + 1);
+        if (next == NULL)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+        slice_copy(next, key);
+        request.key = pb_of_slice(slice_of(next, key.size + 1));
+    }
+}
+
+/* Returns whether the item's lease, or that of the live key, rules out its restore. */
+static bool lease_judge(struct prefix *p, struct revert_item *item, bool has_ended)
+{
+    bool is_lock = lock_key_is(item->key, item->lease);
+    if (has_ended && (is_lock || !p->detaches_leases)) {
+        p->tally.leased++;
+    } else if (is_lock) {
+        p->tally.locks++;
+        output_line(p->source->ctl->result, "Lock      %s\n", TERMINAL_BYTES(item->key));
+    } else if (item->live_lease != 0 && item->live_lease != item->lease && p->overwrites &&
+               !p->detaches_leases) {
+        p->tally.attached++;
+    } else {
+        item->lease = has_ended ? 0 : item->lease;
+        return false;
+    }
+    return true;
+}
+
+static void item_judge(struct prefix *p, struct revert_item *item, bool has_lease_ended)
 {
     FILE *out = p->source->ctl->out;
     bool is_missing = item->live_revision == 0;
@@ -110,7 +169,10 @@ static void item_judge(struct prefix *p, struct revert_item *item, const struct 
         p->tally.same++;
         return;
     }
-    if (is_missing ? start->live_revision != 0 : item->live_revision > p->start.revision) {
+    if (lease_judge(p, item, has_lease_ended))
+        return;
+    if (is_missing ? map_get(&p->existing, map_key_of(&p->existing, item->key)) != NULL
+                   : item->live_revision > p->start.revision) {
         p->tally.conflicts++;
         return;
     }
@@ -126,20 +188,18 @@ static void item_judge(struct prefix *p, struct revert_item *item, const struct 
 
 static bool batch_restore(struct prefix *p, struct ctl_error *ret_error)
 {
-    struct revert_item at_start[REVERT_BATCH_KEYS];
-    bool has_missing = false;
-    if (!revert_read(p->client, 0, p->items, p->count, ret_error))
+    if (!revert_read(p->writer.client, p->items, p->count, ret_error))
         return false;
-    for (size_t i = 0; i < p->count; i++) {
-        at_start[i] = p->items[i];
-        has_missing |= p->items[i].live_revision == 0;
+    for (struct revert_item *item = p->items; item < p->items + p->count; item++) {
+        bool has_ended = false;
+        if (item->lease != 0 && !item->is_same &&
+            !revert_lease_read(p->writer.client, item->lease, &has_ended, ret_error))
+            return false;
+        item_judge(p, item, has_ended);
     }
-    if (has_missing && !revert_read(p->client, p->start.revision, at_start, p->count, ret_error))
-        return false;
-    for (size_t i = 0; i < p->count; i++)
-        item_judge(p, &p->items[i], &at_start[i]);
-    bool ok = revert_write(p->client, p->items, p->count, ret_error);
+    bool ok = revert_write(&p->writer, p->items, p->count, ret_error);
     for (size_t i = 0; i < p->count; i++) {
+        p->tally.leased += p->items[i].has_expired;
         p->tally.written += p->items[i].put_revision != 0;
         p->tally.conflicts += ok && p->items[i].is_wanted && p->items[i].put_revision == 0;
     }
@@ -169,7 +229,8 @@ static void tally_output(const struct prefix *p, int64_t revision)
     output_uint(o, "keys_missing", p->tally.missing);
     output_uint(o, "keys_changed", p->tally.changed);
     output_uint(o, "keys_same", p->tally.same);
-    output_uint(o, "keys_leased", p->tally.leased);
+    output_uint(o, "keys_leased", p->tally.leased + p->tally.attached);
+    output_uint(o, "keys_of_locks", p->tally.locks);
     output_uint(o, "keys_in_conflict", p->tally.conflicts);
 }
 
@@ -186,11 +247,18 @@ static void summary_print(const struct prefix *p)
                 " have a different value and were skipped (use --overwrite to replace them)\n",
                 p->tally.changed);
     if (p->tally.leased > 0)
-        fprintf(
-            out,
-            "          %" PRIu64
-            " had a lease and were skipped (use --with-leased to restore them without expiry)\n",
-            p->tally.leased);
+        fprintf(out,
+                "          %" PRIu64 " had a lease that has ended, and were skipped (use "
+                "--detach-leases to restore them without expiry)\n",
+                p->tally.leased);
+    if (p->tally.attached > 0)
+        fprintf(out,
+                "          %" PRIu64
+                " now have another lease, and were skipped (use --detach-leases to "
+                "replace them anyway)\n",
+                p->tally.attached);
+    if (p->tally.locks > 0)
+        fprintf(out, "          %" PRIu64 " were locks. " LOCK_KEY_WARNING "\n", p->tally.locks);
     if (p->tally.conflicts > 0)
         fprintf(out,
                 "          %" PRIu64 " were modified concurrently by a client and were skipped\n",
@@ -311,6 +379,9 @@ bool prefix_await_archive(struct source *s, struct ctl_error *ret_error)
 bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &s->ctl->args;
+    struct hash_seed seed;
+    if (getrandom(&seed, sizeof seed, 0) != sizeof seed)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot get random bytes");
     struct prefix *p = calloc(1, sizeof *p);
     struct replay *replay;
     if (p == NULL)
@@ -319,16 +390,19 @@ bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error 
     p->prefix = ctl_flag_slice(args, &restore_prefix_flag);
     p->is_dry = ctl_flag_bool(args, &restore_dry_run_flag);
     p->overwrites = ctl_flag_bool(args, &restore_overwrite_flag);
-    p->includes_leased = ctl_flag_bool(args, &restore_with_leased_flag);
+    p->detaches_leases = ctl_flag_bool(args, &restore_detach_leases_flag);
+    map_init(&p->existing, seed, SIZE_MAX);
     arena_init(&p->arena, ARENA_BYTES_MAX);
     arena_init(&p->batch_arena, ARENA_BYTES_MAX);
-    bool ok = prefix_connect(s->ctl, &p->client, ret_error) &&
-              revert_cluster_read(p->client, &p->start, ret_error);
+    bool ok = prefix_connect(s->ctl, &p->writer.client, ret_error) &&
+              revert_cluster_read(p->writer.client, &p->start, ret_error) &&
+              existing_read(p, ret_error);
     if (ok && (ok = prefix_replay(s, plan, &replay, ret_error))) {
         ok = restore(p, replay, ret_error);
         replay_close(replay);
     }
-    client_close(p->client);
+    client_close(p->writer.client);
+    map_done(&p->existing);
     arena_done(&p->arena);
     arena_done(&p->batch_arena);
     free(p);

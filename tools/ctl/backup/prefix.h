@@ -5,8 +5,9 @@
  * given, in which case they are replaced if they have not been modified since the comparison. Keys
  * created after the recovery target are always kept.
  *
- * Keys that had a lease are skipped unless --with-leased is given, because they would be restored
- * without it and never expire. */
+ * A key returns with its lease. If that has ended, the key is skipped, unless --detach-leases is
+ * given. Locks are never restored (tools/ctl/undo/lock_key.h). No revision of the cluster is read,
+ * so compactions do not matter. */
 #ifndef TOOLS_CTL_BACKUP_PREFIX_H
 #define TOOLS_CTL_BACKUP_PREFIX_H
 
@@ -14,7 +15,7 @@
 #include "tools/ctl/undo/revert.h"
 
 extern const struct flag restore_prefix_flag, restore_into_flag, restore_dry_run_flag,
-    restore_overwrite_flag, restore_with_leased_flag;
+    restore_overwrite_flag, restore_detach_leases_flag;
 
 /* Turns --into into --endpoints, before a context is chosen. */
 bool prefix_into_apply(struct ctl_args *args, struct ctl_error *ret_error) MUST_USE;

@@ -309,5 +309,5 @@ const struct ctl_command ctl_restore_command = {
         &new_member_cluster_flag, &new_member_token_flag, &new_member_peer_urls_flag,
         &new_member_unit_flag, &new_member_bump_flag, &new_member_encryption_key_flag,
         &restore_prefix_flag, &restore_into_flag, &restore_dry_run_flag, &restore_overwrite_flag,
-        &restore_with_leased_flag, UNDELETE_FLAGS, &backup_services_flag),
+        &restore_detach_leases_flag, UNDELETE_FLAGS, &backup_services_flag),
 };

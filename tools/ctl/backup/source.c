@@ -17,6 +17,7 @@
 #include "backup/restore/trust.h"
 #include "base/number.h"
 #include "rpc/loop/loop.h"
+#include "tools/ctl/backup/time_note.h"
 
 const struct flag source_repository_flag =
     FLAG("repository", FLAG_TEXT, "", "repository URL, as in holdfastd --backup-repository");
@@ -57,6 +58,7 @@ static bool handles_rewind(struct source *s, struct ctl_error *ret_error)
                         "invalid --repository-time \"%.100s\": use RFC 3339 or a duration such as "
                         "\"1h ago\"",
                         text);
+    time_note_print(s->ctl, text, wall_ms);
     for (size_t i = 0; i < REDO_HANDLES_MAX; i++)
         if (repository_rewind(s->handles[i], wall_ms) != REPOSITORY_OK)
             return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--repository-time: %s",

@@ -86,10 +86,10 @@ bool undelete_flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
         return false;
     if (ctl_flag_is_given(args, &restore_prefix_flag) ||
         ctl_flag_bool(args, &restore_overwrite_flag) ||
-        ctl_flag_bool(args, &restore_with_leased_flag))
+        ctl_flag_bool(args, &restore_detach_leases_flag))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--kubernetes-namespace cannot be combined with --prefix, --overwrite or "
-                        "--with-leased");
+                        "--detach-leases");
     return true;
 }
 
@@ -108,6 +108,7 @@ bool undelete_target(struct source *s, struct recovery_target *ret_target,
 struct undelete {
     struct ctl *ctl;
     struct selection selection;
+    struct revert_writer writer;
     struct candidate **selected;
     size_t count;
     size_t written;
@@ -284,7 +285,7 @@ static bool batch_put(struct undelete *u, struct candidate *const *batch, size_t
         items[i] = (struct revert_item){ .key = batch[i]->key,
                                          .value = batch[i]->value,
                                          .is_wanted = true };
-    bool ok = revert_write_together(u->selection.client, items, count, is_guarded ? &guard : NULL,
+    bool ok = revert_write_together(&u->writer, items, count, is_guarded ? &guard : NULL,
                                     ret_is_put, ret_error);
     for (size_t i = 0; i < count; i++)
         batch[i]->put_revision = items[i].put_revision;
@@ -406,6 +407,7 @@ static bool plan_run(struct undelete *u, struct ctl_error *ret_error)
     for (size_t i = 0; i < s->count; i++)
         if (s->candidates[i].is_selected)
             u->selected[u->count++] = &s->candidates[i];
+    u->writer.client = s->client;
     plan_print(u);
     size_t total = u->count;
     skipped_remove(u);

@@ -8,9 +8,14 @@
 #include "tools/ctl/cluster/state.h"
 
 #include "command.pb-c.h"
+#include "incident.pb-c.h"
 #include "watch.pb-c.h"
 
-enum { PROGRESS_MS = 50 };
+enum {
+    PROGRESS_MS = 50,
+    CATCH_UPS_MAX = 20, /* each one takes only as long as the log that the previous one let grow */
+    OBSERVED_REVISIONS = 10000, /* before the selection */
+};
 
 static const char compacted[] = "the cluster has compacted the revisions that are needed";
 
@@ -52,9 +57,10 @@ static bool watch_fail(const Etcdserverpb__WatchResponse *r, struct ctl_error *r
     return false;
 }
 
-static bool response_read(struct undo_plan *p, const Etcdserverpb__WatchResponse *r,
+static bool response_read(struct undo_history *h, const Etcdserverpb__WatchResponse *r,
                           struct ctl_error *ret_error)
 {
+    struct undo_plan *p = h->plan;
     if (r->canceled || r->header == NULL)
         return watch_fail(r, ret_error);
     int64_t revision = r->header->revision; /* of a progress notification */
@@ -66,6 +72,7 @@ static bool response_read(struct undo_plan *p, const Etcdserverpb__WatchResponse
         struct undo_event event = { .key = slice_of_pb(kv->key),
                                     .revision = revision,
                                     .shape = UNDO_UNCHECKED,
+                                    .is_repair = repairs_have(&h->repairs, revision),
                                     .version = kv->version,
                                     .value = slice_of_pb(kv->value),
                                     .lease = kv->lease,
@@ -73,6 +80,7 @@ static bool response_read(struct undo_plan *p, const Etcdserverpb__WatchResponse
         if (previous != NULL) {
             event.previous = slice_of_pb(previous->value);
             event.previous_lease = previous->lease;
+            event.previous_created = previous->create_revision;
         }
         if (!undo_succeeded(undo_plan_add(p, &event), ret_error))
             return false;
@@ -95,9 +103,10 @@ static bool watch_create(struct client_stream *stream, const struct undo_plan *p
 }
 
 /* The server answers a progress request only once the watch has caught up. */
-static bool watch_read(struct client_stream *stream, int64_t revision, struct undo_plan *p,
+static bool watch_read(struct client_stream *stream, int64_t revision, struct undo_history *h,
                        struct ctl_error *ret_error)
 {
+    struct undo_plan *p = h->plan;
     Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
@@ -109,7 +118,7 @@ static bool watch_read(struct client_stream *stream, int64_t revision, struct un
         struct client_error why;
         switch (client_stream_next(stream, clock_now_ms() + PROGRESS_MS, &message, &why)) {
         case CLIENT_STREAM_MESSAGE:
-            ok = response_read(p, (const Etcdserverpb__WatchResponse *)message, ret_error);
+            ok = response_read(h, (const Etcdserverpb__WatchResponse *)message, ret_error);
             protobuf_c_message_free_unpacked(message, NULL);
             break;
         case CLIENT_STREAM_TIMEOUT:
@@ -122,27 +131,44 @@ static bool watch_read(struct client_stream *stream, int64_t revision, struct un
     return ok;
 }
 
-static bool history_read(struct client *client, int64_t revision, struct undo_plan *p,
-                         struct ctl_error *ret_error)
+static bool history_read(struct undo_history *h, int64_t revision, struct ctl_error *ret_error)
 {
     struct client_stream *stream;
     struct client_error why;
-    if (revision <= p->known_revision)
+    if (revision <= h->plan->known_revision)
         return true;
-    if (!client_stream_open(client, &client_watch, &stream, &why))
+    if (!client_stream_open(h->client, &client_watch, &stream, &why))
         return ctl_error_of_call(&why, ret_error);
-    bool ok = watch_read(stream, revision, p, ret_error);
+    bool ok = watch_read(stream, revision, h, ret_error);
     client_stream_close(stream);
     return ok;
 }
 
 /* The second watch does without previous values. */
-bool undo_changes_update(struct client *client, struct undo_plan *p, struct ctl_error *ret_error)
+static bool cluster_read(struct undo_history *h, struct ctl_error *ret_error)
 {
     struct revert_cluster now;
-    return history_read(client, span_of(p).last_revision, p, ret_error) &&
-           revert_cluster_read(client, &now, ret_error) &&
-           history_read(client, now.revision, p, ret_error);
+    return history_read(h, span_of(h->plan).last_revision, ret_error) &&
+           revert_cluster_read(h->client, &now, ret_error) &&
+           history_read(h, now.revision, ret_error);
+}
+
+/* A server that does not know the method has no repairs. */
+static bool repairs_read(struct undo_history *h, struct ctl_error *ret_error)
+{
+    CTL_ARENA(arena);
+    const Holdfastpb__RepairsRequest request = HOLDFASTPB__REPAIRS_REQUEST__INIT;
+    struct client_error why;
+    const Holdfastpb__RepairsResponse *r =
+        client_ask(h->client, &client_repairs, &request.base, &arena, &why);
+    if (r == NULL)
+        return why.code == GRPC_UNIMPLEMENTED || ctl_error_of_call(&why, ret_error);
+    if (r->n_first_revisions != r->n_last_revisions || r->n_first_revisions > REPAIR_RUNS_MAX)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "the server's list of repairs is malformed");
+    h->repairs.count = r->n_first_revisions;
+    for (size_t i = 0; i < h->repairs.count; i++)
+        h->repairs.runs[i] = (struct repair_run){ r->first_revisions[i], r->last_revisions[i] };
+    return true;
 }
 
 /* A member notes its revision every ten seconds. The period is widened to those samples. */
@@ -179,9 +205,11 @@ static bool period_estimate(const struct ctl *ctl, struct undo_period period,
 
 /* ---- the archive ---- */
 
+/* Is open only while it is read, so that no copy of the data is left behind at a prompt. */
 struct listener {
-    struct undo_plan *plan;
-    struct replay *replay;
+    struct undo_history *history;
+    struct source source;
+    struct replay *replay; /* NULL: not open */
     struct arena scratch;
     int64_t revision; /* that `shape` describes */
     enum undo_shape shape;
@@ -221,6 +249,7 @@ static bool previous_read(struct listener *l, struct undo_event *event)
                           &event->has_previous) == KV_OK &&
               event->has_previous && arena_copy(&l->scratch, record.value, &event->previous);
     event->previous_lease = ok ? record.lease : 0;
+    event->previous_created = ok ? record.create_revision : 0;
     kv_view_close(view);
     return ok;
 }
@@ -229,13 +258,19 @@ static bool on_change(void *owner, const struct kv_record *record, const struct 
                       struct slice payload)
 {
     struct listener *l = owner;
+    const struct undo_history *h = l->history;
     struct undo_event event = { .key = record->key,
                                 .revision = record->mod.main,
                                 .user = entry->user,
                                 .version = record->version,
                                 .value = record->value,
                                 .lease = record->lease };
-    if (event.version != 1 && undo_plan_may_select(l->plan, event.revision, event.user)) {
+    event.is_repair = machine_command_case(payload) == HOLDFASTPB__COMMAND__COMMAND_REPAIR;
+    if (h->observe != NULL)
+        h->observe(h->owner, &event, entry->wall_ms);
+    if (event.revision <= h->plan->known_revision)
+        return true;
+    if (event.version != 1 && undo_plan_may_select(h->plan, &event)) {
         if (event.version == 0 && l->revision != event.revision) {
             l->revision = event.revision;
             l->shape = shape_of(payload);
@@ -245,7 +280,7 @@ static bool on_change(void *owner, const struct kv_record *record, const struct 
             l->err = UNDO_E_COMPACTED;
     }
     if (l->err == UNDO_OK)
-        l->err = undo_plan_add(l->plan, &event);
+        l->err = undo_plan_add(h->plan, &event);
     return l->err == UNDO_OK;
 }
 
@@ -277,12 +312,56 @@ static bool start_find(struct source *s, uint64_t since_ms, int64_t first_revisi
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
-static bool log_read(struct source *s, struct listener *l, struct undo_period period,
-                     struct ctl_error *ret_error)
+/* Opens a replay that ends before since_ms, or else at or before the plan's known revision. */
+static bool archive_open(struct listener *l, uint64_t since_ms, struct ctl_error *ret_error)
+{
+    const struct undo_history *h = l->history;
+    struct source *s = &l->source;
+    struct revert_cluster cluster;
+    struct plan plan;
+    if (!revert_cluster_read(h->client, &cluster, ret_error) ||
+        !source_open(s, h->ctl, ret_error) ||
+        !source_cluster_check(s, &(Etcdserverpb__ResponseHeader){ .cluster_id = cluster.id },
+                              ret_error) ||
+        !prefix_await_revision(s, cluster.revision, ret_error) ||
+        !start_find(s, since_ms, h->plan->known_revision + 1, &plan, ret_error))
+        return false;
+    if (h->observe != NULL && plan.recovery_target.kind == RECOVERY_TARGET_REVISION) {
+        int64_t earlier = plan.recovery_target.revision - OBSERVED_REVISIONS;
+        plan.recovery_target.revision =
+            earlier > plan.base->revision ? earlier : plan.base->revision;
+    }
+    return source_replay(s, &plan, NULL, NULL, &l->replay, ret_error);
+}
+
+/* Adds to the catalog what the cluster has written since it was opened. */
+static bool archive_refresh(struct listener *l, struct ctl_error *ret_error)
+{
+    struct source *s = &l->source;
+    struct revert_cluster cluster;
+    const struct recovery_target position = { .kind = RECOVERY_TARGET_ENTRY,
+                                              .index = replay_state(l->replay)->applied.index };
+    return revert_cluster_read(l->history->client, &cluster, ret_error) &&
+           prefix_await_revision(s, cluster.revision, ret_error) &&
+           (recovery_target_load(&position, &s->catalog) ||
+            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message));
+}
+
+static void archive_close(struct listener *l)
+{
+    arena_done(&l->scratch);
+    replay_close(l->replay);
+    if (l->source.ctl != NULL)
+        source_close(&l->source);
+}
+
+static bool log_read(struct listener *l, struct undo_period period, struct ctl_error *ret_error)
 {
     const struct recovery_target until = target_at(period.until_ms);
     const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
-    struct undo_scope *scope = l->plan->options.scopes;
+    struct source *s = &l->source;
+    struct undo_plan *p = l->history->plan;
+    struct undo_scope *scope = p->options.scopes;
     if (period.since_ms != 0)
         scope->first_revision = replay_state(l->replay)->revision + 1;
     if (period.until_ms != 0) {
@@ -298,31 +377,9 @@ static bool log_read(struct source *s, struct listener *l, struct undo_period pe
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the old values from the archive");
     int64_t end = replay_state(l->replay)->revision;
     return undo_succeeded(l->err, ret_error) &&
-           undo_succeeded(undo_plan_advance(l->plan, end), ret_error) &&
-           (end >= span_of(l->plan).last_revision ||
+           undo_succeeded(undo_plan_advance(p, end), ret_error) &&
+           (end >= span_of(p).last_revision ||
             ctl_fail(ret_error, CTL_EXIT_ERROR, "the archive ends at revision %" PRId64, end));
-}
-
-static bool archive_read(struct ctl *ctl, struct revert_cluster cluster, struct undo_period period,
-                         struct undo_plan *p, struct ctl_error *ret_error)
-{
-    const Etcdserverpb__ResponseHeader header = { .cluster_id = cluster.id };
-    const struct undo_options options = p->options;
-    struct listener l = { .plan = p };
-    struct source s;
-    struct plan plan;
-    undo_plan_done(p);
-    undo_plan_init(p, &options);
-    arena_init(&l.scratch, UNDO_BYTES_MAX);
-    bool ok = source_open(&s, ctl, ret_error) && source_cluster_check(&s, &header, ret_error) &&
-              prefix_await_revision(&s, cluster.revision, ret_error) &&
-              start_find(&s, period.since_ms, span_of(p).first_revision, &plan, ret_error) &&
-              source_replay(&s, &plan, NULL, NULL, &l.replay, ret_error) &&
-              log_read(&s, &l, period, ret_error);
-    arena_done(&l.scratch);
-    replay_close(l.replay);
-    source_close(&s);
-    return ok;
 }
 
 /* ---- choosing between them ---- */
@@ -332,27 +389,72 @@ bool undo_has_archive(const struct ctl *ctl)
     return ctl_flag_text(&ctl->args, &source_repository_flag)[0] != '\0';
 }
 
+/* Reads the rest from the cluster, and from the archive whatever the cluster has compacted. */
+static bool catch_up(struct listener *l, struct ctl_error *ret_error)
+{
+    struct undo_history *h = l->history;
+    for (int round = 0; !cluster_read(h, ret_error); round++) {
+        if (strcmp(ret_error->cause.message, compacted) != 0)
+            return false;
+        if (!undo_has_archive(h->ctl))
+            return error_append(
+                &ret_error->cause,
+                ": pass --repository, or start at a later revision with --prefix and --since");
+        if (round == CATCH_UPS_MAX)
+            return error_append(
+                &ret_error->cause,
+                ", again and again, sooner than they could be read from the "
+                "archive: pause the client that compacts, and run the command again");
+        undo_plan_rewind(h->plan);
+        if (!(l->replay == NULL ? archive_open(l, 0, ret_error) : archive_refresh(l, ret_error)) ||
+            !log_read(l, (struct undo_period){ 0 }, ret_error))
+            return false;
+    }
+    return true;
+}
+
+bool undo_changes_update(struct undo_history *h, struct ctl_error *ret_error)
+{
+    struct listener l = { .history = h, .scratch.bytes_max = UNDO_BYTES_MAX };
+    bool ok = catch_up(&l, ret_error);
+    archive_close(&l);
+    return ok;
+}
+
 static bool history_suggest(struct ctl_error *ret_error)
 {
     return error_append(&ret_error->cause, "\nTo use only the cluster's own history, which "
                                            "records no users, pass --repository=''");
 }
 
-bool undo_changes_read_archive(struct ctl *ctl, struct client *client, struct undo_plan *p,
-                               struct ctl_error *ret_error)
+static bool archive_read(struct undo_history *h, struct undo_period period,
+                         struct ctl_error *ret_error)
 {
-    struct revert_cluster cluster;
-    return revert_cluster_read(client, &cluster, ret_error) &&
-           (archive_read(ctl, cluster, (struct undo_period){ 0 }, p, ret_error) ||
-            history_suggest(ret_error));
+    const struct undo_options options = h->plan->options;
+    struct listener l = { .history = h, .scratch.bytes_max = UNDO_BYTES_MAX };
+    undo_plan_done(h->plan);
+    undo_plan_init(h->plan, &options);
+    h->plan->known_revision = span_of(h->plan).first_revision - 1;
+    h->may_lack_marks = false;
+    bool ok = ((archive_open(&l, period.since_ms, ret_error) && log_read(&l, period, ret_error)) ||
+               history_suggest(ret_error)) &&
+              catch_up(&l, ret_error);
+    archive_close(&l);
+    return ok;
 }
 
-bool undo_changes_read(struct ctl *ctl, struct client *client, struct undo_period period,
-                       struct undo_plan *p, struct ctl_error *ret_error)
+bool undo_changes_read_archive(struct undo_history *h, struct ctl_error *ret_error)
 {
+    return archive_read(h, (struct undo_period){ 0 }, ret_error);
+}
+
+bool undo_changes_read(struct undo_history *h, struct undo_period period,
+                       struct ctl_error *ret_error)
+{
+    struct undo_plan *p = h->plan;
     struct revert_cluster cluster;
     bool has_time = period.since_ms != 0 || period.until_ms != 0, has_user = false;
-    if (!revert_cluster_read(client, &cluster, ret_error))
+    if (!revert_cluster_read(h->client, &cluster, ret_error) || !repairs_read(h, ret_error))
         return false;
     if (span_of(p).first_revision > cluster.revision || period.since_ms > source_now_ms())
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
@@ -365,18 +467,13 @@ bool undo_changes_read(struct ctl *ctl, struct client *client, struct undo_perio
         if (scope->last_revision > cluster.revision)
             scope->last_revision = cluster.revision;
     }
-    if (has_user || (has_time && undo_has_archive(ctl)))
-        return archive_read(ctl, cluster, period, p, ret_error) || history_suggest(ret_error);
-    if (has_time && !period_estimate(ctl, period, p->options.scopes, ret_error))
+    if (has_user || (has_time && undo_has_archive(h->ctl)))
+        return archive_read(h, period, ret_error);
+    if (has_time && !period_estimate(h->ctl, period, p->options.scopes, ret_error))
         return false;
+    h->may_lack_marks = span_of(p).first_revision < repairs_known_since(&h->repairs);
+    if (h->may_lack_marks && undo_has_archive(h->ctl))
+        return archive_read(h, period, ret_error);
     p->known_revision = span_of(p).first_revision - 1;
-    if (undo_changes_update(client, p, ret_error))
-        return true;
-    if (strcmp(ret_error->cause.message, compacted) != 0)
-        return false;
-    return undo_has_archive(ctl)
-               ? archive_read(ctl, cluster, period, p, ret_error)
-               : error_append(
-                     &ret_error->cause,
-                     ": pass --repository, or start at a later revision with --prefix and --since");
+    return undo_changes_update(h, ret_error);
 }

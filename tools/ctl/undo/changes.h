@@ -4,10 +4,14 @@
  * requests and compacted revisions. Either way, all keys are read, because a transaction may reach
  * beyond the prefix.
  *
+ * No revision has to outlast a step. Whenever the cluster has compacted the next one, the history
+ * continues from the archive, until the rest is in the cluster.
+ *
  * Thread: main; blocking. Errors: false, rather than an incomplete history. */
 #ifndef TOOLS_CTL_UNDO_CHANGES_H
 #define TOOLS_CTL_UNDO_CHANGES_H
 
+#include "state/machine/repair.h"
 #include "tools/ctl/cli/run.h"
 #include "tools/ctl/undo/plan.h"
 
@@ -18,20 +22,32 @@ struct undo_period {
     uint64_t until_ms;
 };
 
+/* Receives each change in the archive, from a little before the selection on. */
+typedef void undo_observe_fn(void *owner, const struct undo_event *event, uint64_t wall_ms);
+
+/* The caller sets the fields up to `owner`, which are borrowed, and zeroes the rest. */
+struct undo_history {
+    struct ctl *ctl;
+    struct client *client;
+    struct undo_plan *plan;
+    undo_observe_fn *observe; /* may be NULL */
+    void *owner;
+    bool may_lack_marks;    /* the cluster has forgotten some repairs within the selection */
+    struct repairs repairs; /* that it knows */
+};
+
 bool undo_has_archive(const struct ctl *ctl);
 
 /* Adds the changes up to now, and sets both revisions of each scope. A scope with a user needs the
  * archive. */
-bool undo_changes_read(struct ctl *ctl, struct client *client, struct undo_period period,
-                       struct undo_plan *p, struct ctl_error *ret_error) MUST_USE;
+bool undo_changes_read(struct undo_history *h, struct undo_period period,
+                       struct ctl_error *ret_error) MUST_USE;
 
 /* Replaces the plan's history with that of the archive. */
-bool undo_changes_read_archive(struct ctl *ctl, struct client *client, struct undo_plan *p,
-                               struct ctl_error *ret_error) MUST_USE;
+bool undo_changes_read_archive(struct undo_history *h, struct ctl_error *ret_error) MUST_USE;
 
 /* Adds the changes that have been made since. */
-bool undo_changes_update(struct client *client, struct undo_plan *p, struct ctl_error *ret_error)
-    MUST_USE;
+bool undo_changes_update(struct undo_history *h, struct ctl_error *ret_error) MUST_USE;
 
 /* Returns whether it is UNDO_OK. Otherwise sets the error, unless a callback has done so. */
 bool undo_succeeded(enum undo_err err, struct ctl_error *ret_error);

@@ -3,6 +3,7 @@
 #include "base/number.h"
 
 struct execution {
+    const struct undo_plan *plan;
     undo_write_fn *write;
     void *owner;
     size_t batch; /* counts from 1 */
@@ -13,14 +14,18 @@ static void unit_leave(struct undo_unit *u, enum undo_verdict verdict)
 {
     u->verdict = verdict;
     for (size_t i = 0; i < u->count; i++)
-        u->changes[i].key->blocking_revision = u->changes[i].revision;
+        if (!u->changes[i].is_moot)
+            u->changes[i].key->blocking_revision = u->changes[i].revision;
 }
 
-static void unit_commit(struct undo_unit *u, int64_t revision)
+static void unit_commit(const struct undo_plan *p, struct undo_unit *u, int64_t revision)
 {
     u->verdict = UNDO_REVERTED;
-    for (size_t i = 0; i < u->count; i++)
-        u->changes[i].key->live_revision = u->changes[i].before.exists ? revision : 0;
+    for (size_t i = 0; i < u->count; i++) {
+        enum undo_action action = undo_change_action(p, &u->changes[i]);
+        if (action != UNDO_SKIP)
+            u->changes[i].key->live_revision = action == UNDO_PUT ? revision : 0;
+    }
 }
 
 /* A transaction that has no effect is repeated unit by unit. */
@@ -35,7 +40,7 @@ static bool units_write(struct execution *e, struct undo_unit *units, size_t cou
         if (u->verdict != UNDO_PENDING)
             continue;
         if (result == UNDO_WRITE_OK)
-            unit_commit(u, revision);
+            unit_commit(e->plan, u, revision);
         else if (count == 1)
             unit_leave(u, result == UNDO_WRITE_CONFLICT ? UNDO_CHANGED_SINCE : UNDO_REJECTED);
         else if (!units_write(e, u, 1))
@@ -49,6 +54,8 @@ static bool batch_add(struct execution *e, struct undo_limits limits, struct und
 {
     struct undo_limits used = { e->used.ops + u->count, e->used.bytes };
     for (const struct undo_change *c = u->changes; c < u->changes + u->count; c++) {
+        if (c->is_moot)
+            continue;
         if (c->key->batch == e->batch)
             return false;
         if (c->key->blocking_revision != 0) {
@@ -71,7 +78,7 @@ bool undo_execute(struct undo_plan *p, undo_write_fn *write, void *owner)
 {
     const struct undo_limits limits = { min_u64(p->limits.ops, UNDO_BATCH_KEYS),
                                         min_u64(p->limits.bytes, UNDO_BATCH_BYTES) };
-    struct execution e = { .write = write, .owner = owner };
+    struct execution e = { .plan = p, .write = write, .owner = owner };
     for (size_t end = p->unit_count, from = end; end > 0; end = from) {
         e.batch++;
         e.used = (struct undo_limits){ 0 };

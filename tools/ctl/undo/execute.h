@@ -24,8 +24,8 @@ enum undo_write {
     UNDO_WRITE_FAILED,
 };
 
-/* Reverts those of the units that are pending, in one transaction, provided that each of their keys
- * is at its live_revision. */
+/* Reverts those of the units that are pending, in one transaction, provided that each key that it
+ * writes is at its live_revision. */
 typedef enum undo_write undo_write_fn(void *owner, const struct undo_unit *units, size_t count,
                                       int64_t *ret_revision);
 

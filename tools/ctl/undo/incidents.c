@@ -8,7 +8,7 @@
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/kubernetes/value.h"
 
-enum { SAMPLE_BYTES_SHOWN = 40 };
+enum { SAMPLE_BYTES_SHOWN = 40, ALIKE_PERMILLE = 700 };
 
 Holdfastpb__IncidentsResponse *incidents_get(struct client *client, uint64_t resolves,
                                              struct arena *arena, struct ctl_error *ret_error)
@@ -95,21 +95,38 @@ static void sample_print(struct output *o, const Holdfastpb__Incident *i)
     output_close(o);
 }
 
+/* The Jaccard score is the share of the prefix's keys that remain, and the cosine compares the
+ * bytes of the old and new values. */
 static void scores_print(struct output *o, const Holdfastpb__Incident *i)
 {
-    fputs("     ", o->ctl->out);
-    if (i->jaccard_permille <= 1000) {
-        fprintf(o->ctl->out, "Jaccard %.2f, ", i->jaccard_permille / 1000.0);
+    FILE *out = o->ctl->out;
+    bool has_jaccard = i->jaccard_permille <= 1000;
+    fputs("     ", out);
+    if (has_jaccard && i->has_deletions && i->jaccard_permille == 0 && !i->has_overwrites)
+        fprintf(out, "none of the %" PRIu64 " keys remain; ", i->keys);
+    else if (has_jaccard && i->has_deletions)
+        fprintf(out, "%" PRIu32 "%% of the keys there remain; ", i->jaccard_permille / 10);
+    if (i->has_overwrites)
+        fprintf(out, "the new values %s the old ones; ",
+                i->cosine_permille >= ALIKE_PERMILLE ? "resemble" : "are unlike");
+    if (has_jaccard)
         output_real(o, "jaccard", i->jaccard_permille / 1000.0);
-    } else {
+    else
         output_null(o, "jaccard");
-    }
-    if (i->has_overwrites) {
-        fprintf(o->ctl->out, "cosine %.2f, ", i->cosine_permille / 1000.0);
+    if (i->has_overwrites)
         output_real(o, "cosine", i->cosine_permille / 1000.0);
-    } else {
+    else
         output_null(o, "cosine");
-    }
+}
+
+void incident_details_print(FILE *out, const Holdfastpb__Incident *i)
+{
+    fprintf(out, "Incident  %" PRIu64 ": %" PRIu64 " keys %s", i->id, i->keys, kind_of(i));
+    if (i->jaccard_permille <= 1000)
+        fprintf(out, ", Jaccard %.2f", i->jaccard_permille / 1000.0);
+    if (i->has_overwrites)
+        fprintf(out, ", cosine %.2f", i->cosine_permille / 1000.0);
+    fputc('\n', out);
 }
 
 static void incident_print(struct output *o, const Holdfastpb__Incident *i)

@@ -17,4 +17,7 @@ const Holdfastpb__Incident *incidents_find(const Holdfastpb__IncidentsResponse *
 
 void incidents_print(struct output *o, const Holdfastpb__IncidentsResponse *list);
 
+/* Prints a line with the scores, which the list puts into words. */
+void incident_details_print(FILE *out, const Holdfastpb__Incident *i);
+
 #endif

@@ -48,12 +48,12 @@ static void compare_add(struct txn *t, struct slice key, int64_t mod_revision)
     compare->mod_revision = mod_revision;
 }
 
-static void revert_add(struct txn *t, const struct undo_change *c)
+static void revert_add(struct txn *t, const struct undo_change *c, enum undo_action action)
 {
     struct txn_row *row = &t->rows[t->request.n_success];
     t->request.success[t->request.n_success++] = &row->op;
     etcdserverpb__request_op__init(&row->op);
-    if (!c->before.exists) {
+    if (action == UNDO_DELETE) {
         etcdserverpb__delete_range_request__init(&row->delete_range);
         row->delete_range.key = pb_of_slice(c->key->name);
         row->op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
@@ -63,8 +63,7 @@ static void revert_add(struct txn *t, const struct undo_change *c)
     etcdserverpb__put_request__init(&row->put);
     row->put.key = pb_of_slice(c->key->name);
     row->put.value = pb_of_slice(c->previous);
-    /* If the key still has its lease, the compare proves that the lease is alive. */
-    row->put.ignore_lease = c->before.lease != 0 && c->before.lease == c->after.lease;
+    row->put.lease = c->lease != NULL && !c->lease->has_ended ? c->lease->id : 0;
     row->op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     row->op.request_put = &row->put;
 }
@@ -93,13 +92,13 @@ static bool ops_probe(struct txn *t, struct slice key, size_t ops, struct arena 
 static bool bytes_probe(struct txn *t, struct slice key, size_t bytes, struct arena *arena)
 {
     struct undo_key name = { .name = key };
-    struct undo_change c = { .key = &name, .before.exists = true };
+    struct undo_change c = { .key = &name };
     const uint8_t *zeros = arena_zalloc(arena, bytes);
     if (zeros == NULL || !txn_init(t, 1, arena))
         return false;
     c.previous = slice_of(zeros, bytes - min_u64(bytes, 2 * key.size));
     compare_add(t, key, -1);
-    revert_add(t, &c);
+    revert_add(t, &c, UNDO_PUT);
     return true;
 }
 
@@ -114,7 +113,7 @@ static bool limit_find(struct undo_requests *r, probe_fn *probe, struct slice ke
         struct txn t;
         if (!probe(&t, key, size, &arena))
             return out_of_memory(r);
-        if (client_ask(r->client, &client_kv_txn, &t.request.base, &arena, &why) ||
+        if (client_ask(r->writer.client, &client_kv_txn, &t.request.base, &arena, &why) ||
             !exceeds_limit(&why))
             *limit = size;
         else
@@ -125,8 +124,9 @@ static bool limit_find(struct undo_requests *r, probe_fn *probe, struct slice ke
     return true;
 }
 
-bool undo_limits_probe(struct undo_requests *r, struct undo_plan *p)
+bool undo_limits_probe(struct undo_requests *r)
 {
+    struct undo_plan *p = r->plan;
     struct undo_limits wanted = { .ops = UNDO_BATCH_KEYS };
     const struct undo_revision *largest = NULL;
     p->limits = (struct undo_limits){ 1, REQUEST_BYTES_MIN };
@@ -155,6 +155,22 @@ bool undo_limits_probe(struct undo_requests *r, struct undo_plan *p)
 
 /* ---- the plan's requests ---- */
 
+static bool lease_check(struct undo_requests *r, struct undo_lease *lease)
+{
+    return lease->has_ended ||
+           revert_lease_read(r->writer.client, lease->id, &lease->has_ended, r->error);
+}
+
+bool undo_leases_check(struct undo_requests *r)
+{
+    size_t position = 0;
+    for (struct undo_lease *lease; (lease = map_next(&r->plan->leases, &position)) != NULL;)
+        if (!lease_check(r, lease))
+            return false;
+    return true;
+}
+
+/* After a compaction, only the archive can tell, and a "yes" has it read if that matters. */
 bool undo_range_check(void *owner, struct slice first, struct slice last, int64_t revision,
                       bool *ret_is_empty)
 {
@@ -165,10 +181,51 @@ bool undo_range_check(void *owner, struct slice first, struct slice last, int64_
     request.range_end = pb_of_slice(last); /* which the revision has deleted too */
     request.revision = revision;
     request.count_only = true;
+    struct client_error why;
     const Etcdserverpb__RangeResponse *response =
-        ctl_ask(r->client, &client_kv_range, &request.base, &arena, r->error);
-    *ret_is_empty = response != NULL && response->count == 0;
-    return response != NULL;
+        client_ask(r->writer.client, &client_kv_range, &request.base, &arena, &why);
+    *ret_is_empty = response != NULL ? response->count == 0 : r->has_archive;
+    return response != NULL || strcmp(why.message, etcd_error_text(ETCD_E_COMPACTED)) == 0 ||
+           ctl_error_of_call(&why, r->error);
+}
+
+static bool txn_make(struct txn *t, const struct undo_plan *p, const struct undo_unit *units,
+                     size_t count, struct arena *arena)
+{
+    size_t ops = 0;
+    for (size_t n = 0; n < count; n++)
+        ops += units[n].verdict == UNDO_PENDING ? units[n].count : 0;
+    if (!txn_init(t, ops, arena))
+        return false;
+    for (const struct undo_unit *u = units; u < units + count; u++) {
+        for (size_t i = 0; u->verdict == UNDO_PENDING && i < u->count; i++) {
+            enum undo_action action = undo_change_action(p, &u->changes[i]);
+            if (action == UNDO_SKIP)
+                continue;
+            compare_add(t, u->changes[i].key->name, u->changes[i].key->live_revision);
+            revert_add(t, &u->changes[i], action);
+        }
+    }
+    return true;
+}
+
+/* Repeats a transaction without the leases that have ended since the plan was made. */
+static enum undo_write write_repeat(struct undo_requests *r, const struct txn *t,
+                                    const struct undo_unit *units, size_t count,
+                                    int64_t *ret_revision)
+{
+    for (size_t i = 0; i < t->request.n_success; i++) {
+        if (t->rows[i].op.request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT ||
+            t->rows[i].put.lease == 0)
+            continue;
+        struct undo_lease *lease = map_get(&r->plan->leases, (uint64_t)t->rows[i].put.lease);
+        if (!lease_check(r, lease))
+            return UNDO_WRITE_FAILED;
+        if (lease->has_ended)
+            return undo_units_write(r, units, count, ret_revision);
+    }
+    ctl_fail(r->error, CTL_EXIT_ERROR, "%s", etcd_error_text(ETCD_E_LEASE_NOT_FOUND));
+    return UNDO_WRITE_FAILED;
 }
 
 enum undo_write undo_units_write(void *owner, const struct undo_unit *units, size_t count,
@@ -178,21 +235,13 @@ enum undo_write undo_units_write(void *owner, const struct undo_unit *units, siz
     struct undo_requests *r = owner;
     struct client_error why;
     struct txn t;
-    size_t ops = 0;
-    for (size_t n = 0; n < count; n++)
-        ops += units[n].verdict == UNDO_PENDING ? units[n].count : 0;
-    if (!txn_init(&t, ops, &arena)) {
+    if (!txn_make(&t, r->plan, units, count, &arena)) {
         out_of_memory(r);
         return UNDO_WRITE_FAILED;
     }
-    for (const struct undo_unit *u = units; u < units + count; u++) {
-        for (size_t i = 0; u->verdict == UNDO_PENDING && i < u->count; i++) {
-            compare_add(&t, u->changes[i].key->name, u->changes[i].key->live_revision);
-            revert_add(&t, &u->changes[i]);
-        }
-    }
-    const Etcdserverpb__TxnResponse *response =
-        client_ask(r->client, &client_kv_txn, &t.request.base, &arena, &why);
+    const Etcdserverpb__TxnResponse *response = revert_send(&r->writer, &t.request, &arena, &why);
+    if (response == NULL && revert_lacks_lease(&why))
+        return write_repeat(r, &t, units, count, ret_revision);
     if (response == NULL) {
         bool is_rejected = exceeds_limit(&why) || why.code == GRPC_PERMISSION_DENIED;
         ctl_error_of_call(&why, is_rejected ? &r->rejection : r->error);

@@ -5,16 +5,18 @@
 
 #include "backup/restore/time_spec.h"
 #include "tools/ctl/backup/prefix.h"
+#include "tools/ctl/backup/time_note.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/undo/changes.h"
 #include "tools/ctl/undo/incidents.h"
+#include "tools/ctl/undo/proposal.h"
 #include "tools/ctl/undo/report.h"
 #include "tools/ctl/undo/requests.h"
 
 static const struct flag prefix_flag = FLAG(
     "prefix", FLAG_TEXT, "", "undo the revisions that delete or overwrite keys under this prefix");
-static const struct flag since_flag =
-    FLAG("since", FLAG_TEXT, "", "first time or revision to undo: 14:05, \"10m ago\" or 4710");
+static const struct flag since_flag = FLAG(
+    "since", FLAG_TEXT, "", "first time or revision to undo: 14:05, \"10 minutes ago\" or 4710");
 static const struct flag until_flag =
     FLAG("until", FLAG_TEXT, "", "last time or revision to undo (default now)");
 static const struct flag by_flag =
@@ -24,6 +26,11 @@ static const struct flag dismiss_flag =
          "the incident was deliberate: end its warning, and change no keys");
 static const struct flag with_created_flag =
     FLAG("with-created", FLAG_BOOL, "false", "also undo revisions that only create keys");
+static const struct flag with_repairs_flag =
+    FLAG("with-repairs", FLAG_BOOL, "false", "also undo what an earlier undo or restore wrote");
+static const struct flag short_lived_flag =
+    FLAG("short-lived", FLAG_TEXT, "",
+         "restore or leave the keys that were both created and deleted within the selection");
 static const struct flag split_flag =
     FLAG("split", FLAG_BOOL, "false",
          "undo key by key the revisions that are too large, or may be range deletions");
@@ -36,7 +43,10 @@ enum {
 struct undo {
     struct ctl *ctl;
     struct client *client;
+    struct undo_proposal *proposal; /* NULL: the flags describe the selection */
+    bool is_moving;                 /* a repetition would select a later period */
     struct undo_plan plan;
+    struct undo_history history;
     struct undo_requests requests;
 };
 
@@ -44,7 +54,7 @@ struct undo {
 
 static bool plan_refresh(struct undo *u, struct ctl_error *ret_error)
 {
-    return undo_changes_update(u->client, &u->plan, ret_error) &&
+    return undo_leases_check(&u->requests) && undo_changes_update(&u->history, ret_error) &&
            undo_succeeded(undo_plan_make(&u->plan, undo_range_check, &u->requests), ret_error);
 }
 
@@ -60,39 +70,112 @@ static bool shape_is_needed(const struct undo_plan *p)
 
 static bool plan_prepare(struct undo *u, struct undo_period period, struct ctl_error *ret_error)
 {
-    struct undo_plan *p = &u->plan;
-    if (!undo_changes_read(u->ctl, u->client, period, p, ret_error) ||
-        !undo_limits_probe(&u->requests, p) || !plan_refresh(u, ret_error))
+    if (!undo_changes_read(&u->history, period, ret_error))
         return false;
-    return !shape_is_needed(p) || !undo_has_archive(u->ctl) ||
-           (undo_changes_read_archive(u->ctl, u->client, p, ret_error) &&
-            undo_limits_probe(&u->requests, p) && plan_refresh(u, ret_error));
+    u->history.observe = NULL;
+    if (u->proposal != NULL && undo_proposal_widen(u->proposal) &&
+        !undo_changes_read_archive(&u->history, ret_error))
+        return false;
+    if (!undo_limits_probe(&u->requests) || !plan_refresh(u, ret_error))
+        return false;
+    return !shape_is_needed(&u->plan) || !undo_has_archive(u->ctl) ||
+           (undo_changes_read_archive(&u->history, ret_error) && undo_limits_probe(&u->requests) &&
+            plan_refresh(u, ret_error));
+}
+
+/* Returns whether the plan may include other clients' writes (undo_proposal_compare). */
+static bool plan_show(struct undo *u, bool is_full)
+{
+    struct undo_plan *p = &u->plan;
+    undo_report_plan(u->ctl, p, is_full);
+    for (size_t n = 0; n < p->unit_count; n++)
+        for (size_t i = 0; i < p->units[n].count; i++)
+            p->units[n].changes[i].is_shown = p->units[n].verdict == UNDO_PENDING;
+    return u->proposal != NULL && undo_proposal_compare(u->proposal, p, u->ctl->out);
+}
+
+static bool plan_is_shown(const struct undo_plan *p)
+{
+    for (size_t n = 0; n < p->unit_count; n++)
+        if (p->units[n].verdict == UNDO_PENDING && !p->units[n].changes->is_shown)
+            return false;
+    return true;
 }
 
 /* ---- reverting ---- */
 
-static bool plan_execute(struct undo *u, struct ctl_error *ret_error)
+/* --yes covers only a plan that holds no surprise. */
+static bool yes_check(struct undo *u, bool exceeds_count, struct ctl_error *ret_error)
+{
+    if (!ctl_flag_bool(&u->ctl->args, &ctl_yes_flag))
+        return true;
+    if (exceeds_count)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "nothing was changed, because the plan goes beyond what the incident "
+                        "counted, and may include other clients' writes. Check the difference "
+                        "above. Then confirm it without --yes, or run the selected command");
+    if (!u->is_moving)
+        return true;
+    return revert_writer_probe(&u->requests.writer, ret_error) &&
+           (!(u->requests.writer.is_unmarked || u->history.may_lack_marks) ||
+            ctl_fail(ret_error, CTL_EXIT_ERROR,
+                     "nothing was changed, because this period may include an earlier repair, "
+                     "which would be undone. Repairs are marked only for root, and after `upgrade "
+                     "finish`. Check the plan. Then confirm it without --yes, or run the selected "
+                     "command"));
+}
+
+/* A compare cannot tell that a key was created and deleted while the operator was reading, so the
+ * plan is made again afterwards. If that adds to it, the operator is asked again. */
+static bool plan_confirm(struct undo *u, bool exceeds_count, struct ctl_error *ret_error)
+{
+    for (size_t count; (count = undo_tally(&u->plan).revisions[UNDO_PENDING]) > 0;) {
+        char question[80];
+        snprintf(question, sizeof question, "Revert %zu revision%s?", count, count == 1 ? "" : "s");
+        if (!yes_check(u, exceeds_count, ret_error) || !ctl_confirm(u->ctl, question, ret_error) ||
+            !plan_refresh(u, ret_error))
+            return false;
+        if (plan_is_shown(&u->plan))
+            break;
+        fputs("The plan has changed meanwhile.\n", u->ctl->out);
+        exceeds_count = plan_show(u, false);
+    }
+    return true;
+}
+
+static bool plan_execute(struct undo *u, bool exceeds_count, struct ctl_error *ret_error)
 {
     struct undo_plan *p = &u->plan;
     const struct undo_tally planned = undo_tally(p);
-    char question[80];
-    if (planned.revisions[UNDO_PENDING] == 0)
-        return true;
-    snprintf(question, sizeof question, "Revert %zu revision%s?", planned.revisions[UNDO_PENDING],
-             planned.revisions[UNDO_PENDING] == 1 ? "" : "s");
-    /* A compare cannot tell that a key was created and deleted while the operator was reading. */
-    if (!ctl_confirm(u->ctl, question, ret_error) || !plan_refresh(u, ret_error))
+    if (!plan_confirm(u, exceeds_count, ret_error))
         return false;
+    fflush(u->ctl->out); /* the selection must outlive an interruption */
     if (!undo_execute(p, undo_units_write, &u->requests))
-        return error_append(&ret_error->cause, "; run the command again to revert the rest");
+        return error_append(&ret_error->cause, "; run the selected command to revert the rest");
     const struct undo_tally done = undo_tally(p);
-    if (done.left != planned.left ||
+    if (done.keys[UNDO_FATE_LEFT] != planned.keys[UNDO_FATE_LEFT] ||
         done.revisions[UNDO_CHANGED_SINCE] != planned.revisions[UNDO_CHANGED_SINCE])
         undo_report_left(u->ctl, p, UNDO_CHANGED_SINCE, false);
     undo_report_left(u->ctl, p, UNDO_REJECTED, false);
     if (done.revisions[UNDO_REJECTED] > 0)
         fprintf(u->ctl->out, "          %s\n", u->requests.rejection.cause.message);
+    if (u->requests.writer.is_unmarked)
+        fputs("Warning: this repair is not marked as one, which takes root and `upgrade finish`. "
+              "It may be listed as an incident, and a later undo can revert it.\n",
+              u->ctl->errors);
     return true;
+}
+
+static bool losses_check(const struct undo_plan *p, struct ctl_error *ret_error)
+{
+    for (size_t n = 0; n < p->unit_count; n++)
+        if (p->units[n].verdict != UNDO_ONLY_CREATES)
+            return true;
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "no key was deleted or overwritten there%s",
+                    p->repairs_skipped > 0
+                        ? ", except by an earlier repair. If that was interrupted, run the "
+                          "command that it printed, or give an earlier --since"
+                        : "; check the prefix, the user and the time zone");
 }
 
 static bool plan_run(struct undo *u, struct undo_period period, struct ctl_error *ret_error)
@@ -102,36 +185,56 @@ static bool plan_run(struct undo *u, struct undo_period period, struct ctl_error
     if (!plan_prepare(u, period, ret_error))
         return false;
     undo_report_scopes(u->ctl, p);
-    undo_report_pending(u->ctl, p, is_dry);
-    for (enum undo_verdict left = UNDO_CHANGED_SINCE; left < UNDO_VERDICTS; left++)
-        undo_report_left(u->ctl, p, left, is_dry);
-    if (undo_tally(p).total == 0)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "no key was deleted or overwritten there; check the prefix, the user and "
-                        "the time zone");
-    if (!is_dry && !plan_execute(u, ret_error))
+    bool exceeds_count = plan_show(u, is_dry);
+    if (!losses_check(p, ret_error) || (!is_dry && !plan_execute(u, exceeds_count, ret_error)))
         return false;
     undo_report_result(u->ctl, p, is_dry);
     size_t left = undo_plan_losses_left(p);
     return left == 0 ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "%zu deletions or overwrites %s not reverted, for the reasons above; `restore "
-                    "--prefix` copies single keys regardless of their transactions",
-                    left, is_dry ? "are" : "were");
+                    "%zu deletions or overwrites %s not reverted, for the reasons above; %s", left,
+                    is_dry ? "are" : "were",
+                    p->options.short_lived == UNDO_SHORT_UNDECIDED &&
+                            undo_tally(p).revisions[UNDO_SHORT_LIVED] > 0
+                        ? "choose --short-lived=restore or --short-lived=leave"
+                        : "`restore --prefix` copies single keys regardless of their transactions");
+}
+
+static bool short_lived_parse(const char *text, enum undo_short_lived *ret_choice,
+                              struct ctl_error *ret_error)
+{
+    *ret_choice = strcmp(text, "restore") == 0 ? UNDO_SHORT_RESTORE
+                  : strcmp(text, "leave") == 0 ? UNDO_SHORT_LEAVE
+                                               : UNDO_SHORT_UNDECIDED;
+    return *ret_choice != UNDO_SHORT_UNDECIDED || text[0] == '\0' ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "invalid --short-lived: use restore or leave");
 }
 
 static bool scopes_undo(struct undo *u, struct undo_scope *scopes, size_t count,
                         struct undo_period period, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &u->ctl->args;
-    struct undo_options options = { .scopes = scopes,
-                                    .scope_count = count,
-                                    .with_leased = ctl_flag_bool(args, &restore_with_leased_flag),
-                                    .with_created = ctl_flag_bool(args, &with_created_flag),
-                                    .splits = ctl_flag_bool(args, &split_flag) };
+    struct undo_options options = {
+        .scopes = scopes,
+        .scope_count = count,
+        .detaches_leases = ctl_flag_bool(args, &restore_detach_leases_flag),
+        .with_repairs = ctl_flag_bool(args, &with_repairs_flag),
+        .with_created = ctl_flag_bool(args, &with_created_flag),
+        .splits = ctl_flag_bool(args, &split_flag),
+    };
+    if (!short_lived_parse(ctl_flag_text(args, &short_lived_flag), &options.short_lived, ret_error))
+        return false;
     if (getrandom(&options.seed, sizeof options.seed, 0) != sizeof options.seed)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot get random bytes");
-    u->requests = (struct undo_requests){ .client = u->client, .error = ret_error };
+    u->history = (struct undo_history){ .ctl = u->ctl,
+                                        .client = u->client,
+                                        .plan = &u->plan,
+                                        .observe = u->proposal ? undo_proposal_observe : NULL,
+                                        .owner = u->proposal };
+    u->requests = (struct undo_requests){ .writer.client = u->client,
+                                          .plan = &u->plan,
+                                          .has_archive = undo_has_archive(u->ctl),
+                                          .error = ret_error };
     undo_plan_init(&u->plan, &options);
     bool ok = plan_run(u, period, ret_error);
     undo_plan_done(&u->plan);
@@ -144,7 +247,6 @@ struct selection {
     size_t count;
     uint64_t ids[CTL_ARGUMENT_COUNT_MAX];
     const Holdfastpb__Incident *incidents[CTL_ARGUMENT_COUNT_MAX];
-    struct undo_scope scopes[CTL_ARGUMENT_COUNT_MAX];
 };
 
 /* Resets the arena, which invalidates the previous result. */
@@ -203,26 +305,23 @@ static bool selection_is_unchanged(struct undo *u, const struct selection *s,
 
 static bool selection_undo(struct undo *u, struct selection *s, struct ctl_error *ret_error)
 {
-    struct slice by = ctl_flag_slice(&u->ctl->args, &by_flag);
+    struct undo_proposal proposal = { .count = s->count };
     bool loses_user = false;
+    memcpy(proposal.incidents, s->incidents, sizeof proposal.incidents);
+    undo_proposal_init(&proposal, ctl_flag_slice(&u->ctl->args, &by_flag),
+                       undo_has_archive(u->ctl));
     for (size_t n = 0; n < s->count; n++) {
-        const Holdfastpb__Incident *i = s->incidents[n];
-        s->scopes[n] = (struct undo_scope){
-            .prefix = slice_of_pb(i->prefix),
-            .first_revision = i->first_revision,
-            .last_revision = i->last_revision,
-            .user = by.size > 0 || !undo_has_archive(u->ctl) ? by : slice_of_text(i->user),
-            .has_deletions = i->has_deletions,
-            .has_overwrites = i->has_overwrites,
-        };
-        loses_user |= s->scopes[n].user.size == 0 && i->user[0] != '\0';
+        incident_details_print(u->ctl->out, s->incidents[n]);
+        loses_user |= proposal.scopes[n].user.size == 0 && s->incidents[n]->user[0] != '\0';
     }
     if (loses_user)
         fputs("Warning: only the archive records users, so this includes such changes by other "
               "users\n",
               u->ctl->errors);
-    return scopes_undo(u, s->scopes, s->count, (struct undo_period){ 0 }, ret_error) &&
-           selection_is_unchanged(u, s, ret_error);
+    u->proposal = &proposal;
+    bool ok = scopes_undo(u, proposal.scopes, s->count, (struct undo_period){ 0 }, ret_error);
+    u->proposal = NULL;
+    return ok && selection_is_unchanged(u, s, ret_error);
 }
 
 static bool incidents_run(struct undo *u, struct ctl_error *ret_error)
@@ -274,9 +373,7 @@ static bool flags_run(struct undo *u, struct ctl_error *ret_error)
     struct undo_period period = { 0 };
     struct undo_scope scope = { .prefix = ctl_flag_slice(args, &prefix_flag),
                                 .last_revision = INT64_MAX,
-                                .user = ctl_flag_slice(args, &by_flag),
-                                .has_deletions = true,
-                                .has_overwrites = true };
+                                .user = ctl_flag_slice(args, &by_flag) };
     if ((!time_spec_parse_start(since, source_now_ms(), &period.since_ms) &&
          !bound_parse(since, &scope.first_revision, &period.since_ms, ret_error)) ||
         !bound_parse(ctl_flag_text(args, &until_flag), &scope.last_revision, &period.until_ms,
@@ -286,6 +383,9 @@ static bool flags_run(struct undo *u, struct ctl_error *ret_error)
         (scope.first_revision == 0 && period.since_ms == 0))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "without an incident, undo needs both --prefix and --since");
+    time_note_print(u->ctl, since, period.since_ms);
+    time_note_print(u->ctl, ctl_flag_text(args, &until_flag), period.until_ms);
+    u->is_moving = time_spec_is_duration(since);
     return scopes_undo(u, &scope, 1, period, ret_error);
 }
 
@@ -330,16 +430,17 @@ const struct ctl_command ctl_undo_command = {
     .details =
         "Shows its plan, asks, and then reverts the selected revisions newest first, each one\n"
         "entirely, even outside the prefix. A revision is left alone if one of its keys has been\n"
-        "written since. It exits 0 only if no deletion or overwrite is left. If it is\n"
-        "interrupted, run it again.",
+        "written since. A key returns with its lease, unless that has ended; locks never return.\n"
+        "It exits 0 only if no other deletion or overwrite is left. If it is interrupted, run the\n"
+        "command that it has printed.",
     .examples = "holdfastctl undo\n"
                 "holdfastctl undo 7 9\n"
                 "holdfastctl undo --prefix board/ --since 14:05 --by cleanup-job",
     .is_action = true,
     .run = undo_run,
-    .flags = CTL_COMMAND_FLAGS(&prefix_flag, &since_flag, &until_flag, &by_flag,
-                               &restore_with_leased_flag, &with_created_flag, &split_flag,
-                               &restore_dry_run_flag, &ctl_yes_flag, &dismiss_flag,
+    .flags = CTL_COMMAND_FLAGS(&prefix_flag, &since_flag, &until_flag, &by_flag, &short_lived_flag,
+                               &restore_detach_leases_flag, &with_created_flag, &with_repairs_flag,
+                               &split_flag, &restore_dry_run_flag, &ctl_yes_flag, &dismiss_flag,
                                &source_repository_flag, &source_cluster_flag, &source_keys_flag,
                                &source_allow_unverified_flag),
 };

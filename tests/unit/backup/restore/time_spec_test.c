@@ -23,6 +23,13 @@ Test(time_spec, parses_absolute_and_relative_times)
         { "10m ago", 1797997800000 },
         { "1h30m ago", 1797993000000 },
         { "8760h ago", 1766462400000 },
+        { "2 minutes ago", 1797998280000 },
+        { "1 hour 30 mins ago", 1797993000000 },
+        { "1d ago", 1797912000000 },
+        { "1.5 days ago", 1797868800000 },
+        { "1w1d12h ago", 1797264000000 },
+        { "yesterday 04:00Z", 1797912059999 },
+        { "yesterday 23:00:00.0-05:00", 1797912000000 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         uint64_t wall_ms = 0;
@@ -57,6 +64,10 @@ Test(time_spec, rejects_invalid_times)
         "ago",
         " ago",
         "yesterday",
+        "yesterday 2026-12-23 04:00",
+        "2 minutes",
+        "2 moons ago",
+        "9999 weeks ago",
         "10 ago",
         "-1m ago",
         "2026-12",

@@ -36,6 +36,7 @@ static struct model {
     struct undo_options options;
     size_t ops_max;
     bool has_archive;
+    bool has_marks;
     bool is_disturbed;          /* undo is interrupted, and the application writes meanwhile */
     bool is_undo_selected;      /* undo runs as the job's user, without --until */
     int64_t planned_revision;   /* 0: undo is not writing */
@@ -115,8 +116,7 @@ static bool may_split(const struct write *w)
 static bool key_is_revertible(int64_t r, size_t k)
 {
     const struct write *w = &m.writes[r];
-    return w->is_selected && top_of(k) == r && (m.options.with_created || !only_creates(w)) &&
-           (m.options.with_leased || w->before[k].lease == 0);
+    return w->is_selected && top_of(k) == r && (m.options.with_created || !only_creates(w));
 }
 
 static struct write write_begin(enum author author)
@@ -190,6 +190,7 @@ static void revert_check(const struct write *w)
             continue;
         CHECK(key_is_revertible(tops[k], k));
         CHECK(w->after[k].value == top->before[k].value);
+        CHECK(w->after[k].lease == top->before[k].lease);
         for (size_t other = 0; other < KEYS; other++)
             CHECK(!top->changes[other] || tops[other] == tops[k] || may_split(top));
     }
@@ -212,7 +213,7 @@ static enum undo_write units_write(void *owner, const struct undo_unit *units, s
                 return UNDO_WRITE_CONFLICT;
             CHECK(!w.changes[k]);
             w.changes[k] = true;
-            w.after[k] = (struct cell){ 0 };
+            w.after[k] = (struct cell){ .lease = c->lease != NULL ? c->lease->id : 0 };
             if (c->before.exists)
                 memcpy(&w.after[k].value, c->previous.data, c->previous.size);
         }
@@ -239,6 +240,7 @@ static void plan_refresh(struct undo_plan *p)
                 .shape = !m.has_archive ? UNDO_UNCHECKED
                          : w->is_range  ? UNDO_RANGE_DELETION
                                         : UNDO_TRANSACTION,
+                .is_repair = w->author == UNDO && m.has_marks,
                 .version = w->after[k].value == 0 ? 0 : 1 + (w->before[k].value != 0),
                 .value = bytes_of(&w->after[k]),
                 .lease = w->after[k].lease,
@@ -321,10 +323,10 @@ static void model_begin(uint64_t seed)
     m.revision = 0;
     memset(m.cells, 0, sizeof m.cells);
     memset(m.mod_revisions, 0, sizeof m.mod_revisions);
-    m.scope =
-        (struct undo_scope){ slice_of_text("p"), 1, INT64_MAX, slice_of_text("job"), true, true };
-    m.options = (struct undo_options){ &m.scope, 1, hash_seed_fixed(1), false, false, false };
-    m.options.with_leased = chance(50);
+    m.scope = (struct undo_scope){ slice_of_text("p"), 1, INT64_MAX, slice_of_text("job") };
+    m.options =
+        (struct undo_options){ .scopes = &m.scope, .scope_count = 1, .seed = hash_seed_fixed(1) };
+    m.has_marks = chance(50);
     m.options.with_created = chance(50);
     m.options.splits = chance(50);
     m.ops_max = chance(50) ? 4 : KEYS;
@@ -355,17 +357,22 @@ Test(undo_plan, matches_a_model_of_transactions_among_good_writes)
     }
     cr_assert(successes > SEEDS / 20 && successes < SEEDS - SEEDS / 20);
     for (enum undo_verdict v = 0; v < UNDO_REJECTED; v++)
-        cr_assert(m.seen[v] > SEEDS / 20, "verdict %d is hardly tested", v);
+        cr_assert(v == UNDO_SHORT_LIVED || m.seen[v] > SEEDS / 20, "verdict %d is hardly tested",
+                  v);
 }
 
 /* ---- what the model leaves out ----
  *
- * A history is a list of revisions. Each begins with its author, J or A, and each change is a key
- * and its new value, or - for a deletion. Keys start with the value 0, except that n is absent. */
+ * A history is a list of revisions. Each begins with its author, J or A, or R for a repair by J.
+ * Each change is a key and its new value, or - for a deletion. Keys start with the value 0, except
+ * that n is absent, and that three start with the value X: l has a lease that is alive, e has one
+ * that has ended, and k is a lock. A value that is a letter has that lease. */
 
 static const struct row {
     const char *history;
-    const char *verdicts; /* Pending, Done, Changed since, Only creates; oldest first */
+    /* Done, Changed since, Short-lived, Only creates; oldest first. A pending unit is a P, or else
+     * lists what it does to each key: put (+), delete (-) or skip (.). */
+    const char *verdicts;
 } rows[] = {
     { "Ja1b1 Aa0b0", "D" },
     { "Ja1b1 Aa0", "C" },
@@ -373,7 +380,7 @@ static const struct row {
     { "Ja1 Ja1", "PP" },
     { "Ja1 Aa1", "C" },
     { "Ja- Aa5 Aa-", "C" },
-    { "Jn1 Jn-", "OP" },
+    { "Jn1 Jn-", "OS" },
     { "Ja- Ja1", "CO" },
     /* A write that does more than revert is a good one, and stays. */
     { "Ja1 Ja2 Aa1b7", "CD" },
@@ -386,46 +393,99 @@ static const struct row {
     { "Ja1b1 Ja2 Aa0 Ab0", "DD" },
     { "Ja1 Aa5 Ja6 Aa0", "DC" },
     { "Ja1 Aa5 Ja0", "CP" },
+    /* A new key returns only if it was deleted with an older one. */
+    { "An1 Ja-n-", "P" },
+    { "An1 Ja1n-", "S" },
+    { "An1 Jk-n-", ".+" },
+    /* A marked repair is never selected, even if its accident is not. */
+    { "Aa1 Ra0", "" },
+    { "Aa1 Jb1 Ra0b0", "D" },
+    /* Leases and locks. */
+    { "Ja-e-k-l-", "+..+" },
+    { "Ja-e-k-l- Ra0lX", "D" },
+    { "Ja-e- Ra0eX Ae-", "D" },
+    { "Ja-e-k- Ae1kX", "+.." },
+    { "Jl- Al0", "C" },
+    { "Je1", "-" },
+    { "Ja1e1 Ra0e-", "D" },
+    { "Ja1eY Ae-", "+." },
+    { "Je1 Ja-e-", "-P" },
+    { "Je1 Ja-e- Ra0e1 Re-", "DD" },
+    { "Jk1", "P" },
+    { "Jk1 Jk-", "DD" },
 };
+
+enum { LIVE_LEASE = 1, ENDED_LEASE = 2 };
+
+static int64_t lease_of(char key, char value)
+{
+    return value < 'A' ? 0 : key == 'e' ? ENDED_LEASE : LIVE_LEASE;
+}
 
 static void history_add(struct undo_plan *p, const char *at)
 {
     char values[128];
+    int64_t created[128] = { 0 };
     memset(values, '0', sizeof values);
     values['n'] = '-';
+    values['e'] = values['k'] = values['l'] = 'X';
     int64_t revision = 0;
     while (*at != '\0') {
-        struct slice user = slice_of(at++, 1);
+        char author = *at++;
         for (revision++; *at > ' '; at += 2) {
             char *value = &values[(size_t)*at];
-            const struct undo_event event = { .key = slice_of(at, 1),
-                                              .revision = revision,
-                                              .user = user,
-                                              .version = at[1] == '-' ? 0 : 1 + (*value != '-'),
-                                              .value = slice_of(at + 1, 1),
-                                              .has_previous = true,
-                                              .previous = slice_of(value, 1) };
+            const struct undo_event event = {
+                .key = *at == 'k' ? slice_of_text("k/1") : slice_of(at, 1),
+                .revision = revision,
+                .user = slice_of_text(author == 'A' ? "A" : "J"),
+                .is_repair = author == 'R',
+                .version = at[1] == '-' ? 0 : 1 + (*value != '-'),
+                .value = slice_of(at + 1, 1),
+                .lease = lease_of(*at, at[1]),
+                .has_previous = true,
+                .previous = slice_of(value, 1),
+                .previous_lease = lease_of(*at, *value),
+                .previous_created = created[(size_t)*at],
+            };
             cr_assert_eq(undo_plan_add(p, &event), UNDO_OK);
+            created[(size_t)*at] = event.version == 1 ? revision : created[(size_t)*at];
             *value = at[1];
         }
         at += *at == ' ';
     }
     cr_assert_eq(undo_plan_advance(p, revision), UNDO_OK);
+    struct undo_lease *ended = map_get(&p->leases, ENDED_LEASE);
+    if (ended != NULL)
+        ended->has_ended = true;
 }
 
-Test(undo_plan, recognizes_reverts_and_repairs)
+static char *verdict_print(char *to, const struct undo_plan *p, const struct undo_unit *u)
 {
-    struct undo_scope scope = { { 0 }, 1, INT64_MAX, slice_of_text("J"), true, true };
-    const struct undo_options options = { &scope, 1, hash_seed_fixed(1), false, false, false };
+    size_t puts = 0;
+    for (size_t i = 0; i < u->count; i++)
+        puts += (to[i] = ".+-"[undo_change_action(p, &u->changes[i])]) == '+';
+    if (u->verdict == UNDO_PENDING && puts < u->count)
+        return to + u->count;
+    *to = "PRDCSTOX"[u->verdict];
+    return to + 1;
+}
+
+Test(undo_plan, decides_small_histories)
+{
+    struct undo_scope scope = { { 0 }, 1, INT64_MAX, slice_of_text("J") };
+    const struct undo_options options = { .scopes = &scope,
+                                          .scope_count = 1,
+                                          .seed = hash_seed_fixed(1) };
     for (const struct row *row = rows; row < rows + sizeof rows / sizeof *rows; row++) {
         struct undo_plan p;
-        char verdicts[8] = "";
+        char verdicts[16], *end = verdicts;
         undo_plan_init(&p, &options);
         p.limits = (struct undo_limits){ SIZE_MAX, SIZE_MAX };
         history_add(&p, row->history);
         cr_assert_eq(undo_plan_make(&p, NULL, NULL), UNDO_OK);
         for (size_t n = 0; n < p.unit_count; n++)
-            verdicts[n] = "PRDCLTOX"[p.units[n].verdict];
+            end = verdict_print(end, &p, &p.units[n]);
+        *end = '\0';
         cr_expect_str_eq(verdicts, row->verdicts, "%s: %s", row->history, verdicts);
         undo_plan_done(&p);
     }
@@ -442,8 +502,10 @@ static enum undo_write write_count(void *owner, const struct undo_unit *units, s
 Test(undo_plan, small_revisions_share_transactions)
 {
     enum { REVISIONS = 100000 };
-    struct undo_scope scope = { { 0 }, 1, REVISIONS, { 0 }, true, true };
-    const struct undo_options options = { &scope, 1, hash_seed_fixed(1), false, false, false };
+    struct undo_scope scope = { .first_revision = 1, .last_revision = REVISIONS };
+    const struct undo_options options = { .scopes = &scope,
+                                          .scope_count = 1,
+                                          .seed = hash_seed_fixed(1) };
     struct undo_plan p;
     int64_t transactions = 0;
     undo_plan_init(&p, &options);
