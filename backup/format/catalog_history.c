@@ -33,8 +33,8 @@ enum fetch_err catalog_ancestor_add(struct catalog *c)
     /* A grandchild may fork before its parent does, and the earliest fork counts. */
     if (oldest && oldest->last.index < next.last.index)
         next.last = oldest->last;
-    void *items = c->ancestors;
-    if (!array_reserve_one(&items, c->ancestor_count, sizeof next))
+    void *items = reallocarray(c->ancestors, c->ancestor_count + 1, sizeof next);
+    if (!items)
         return FAIL(c->error, FETCH_FAILED, "out of memory");
     c->ancestors = items;
     c->ancestors[c->ancestor_count++] = next;

@@ -178,7 +178,7 @@ static void scan_turn(struct archive *a, uint64_t now_ms)
     if (!slot || slot->has_ended || !repository_job_may_begin(&s->job, now_ms, &a->wake_ms) ||
         !timeline_id_parse(slot->timeline, &s->timeline))
         return;
-    /* No point before a timeline's first base backup can be restored, so that does not wait. */
+    /* Until it has a base backup, a timeline depends on its parent, so that does not wait. */
     if (slot->base_index == 0 && strcmp(slot->timeline, s->adopted.text) == 0)
         upload_begin(a);
     s->adopted.text[0] = '\0';
