@@ -1,20 +1,25 @@
 """The tests of `holdfastctl convert`, on what the real 1.0.0-rc.1 has just written, and those that run that version."""
 
 import contextlib
+import os
 import shutil
 
 import pytest
 
 from e2e.test_convert import *  # noqa: F403
 from e2e.test_convert import NOT_RESTORED, refusal
+from harness import etcdrpc as pb
 from harness.backup import fill, restore_member, wait_archived
-from harness.cluster import BUILD, Cluster, wait_until
+from harness.cluster import BUILD, HOLDFASTCTL, WAIT_S, Cluster, run, wait_until
 from harness.deployment import Deployment, as_tested, is_supported
 from harness.pages import steps_of
-from harness.rc1 import (CREDENTIALS, HEARTBEAT, OLD, SITES, as_old, delete_many, is_witness_healthy, start,
+from harness.rc1 import (CREDENTIALS, HEARTBEAT, OLD, SITES, as_old, delete_many, is_witness_healthy, old_ctl, start,
                          two_members)
+from harness.rpc import Client, Put, send_all
 from harness.saved import HERE, SavedSite, served, without
 from harness.standby import ALLOW, accepts_writes, has_value
+
+MEMORY_KIB_MAX = 320 << 10
 
 
 @pytest.fixture
@@ -148,6 +153,39 @@ def test_the_lost_writes_of_a_demoted_member_are_kept():
         fill(east.start().wait_ready(), "after/", 1)
         west.start().wait_ready()
         wait_until(lambda: has_value(west, "after/000", "text 0"))
+        site.ctl("backup", "verify", "--replay", f"--repository={HERE}/new")
+
+
+def convert_in_little_memory(site, *words):
+    """Limits the heap and the other private memory. The pages of mapped files do not count."""
+    run(["env", "-C", site.path, "prlimit", f"--data={MEMORY_KIB_MAX << 10}", HOLDFASTCTL, "convert", *words])
+
+
+def digest(node):
+    with Client(node.endpoint) as client:
+        leases = pb.LeaseStub(client.channel).LeaseLeases(pb.LeaseLeasesRequest(), timeout=WAIT_S).leases
+        return client.maintenance.HashKV(pb.HashKVRequest(), timeout=WAIT_S).hash, len(leases)
+
+
+def test_more_data_than_memory():
+    """The base backup has dozens of files, its tables span several chunks, and the journal has several segments."""
+    with SavedSite() as site:
+        (site.path / "new").mkdir()
+        cluster = start(*as_old(node := archived_member(site, "old")))
+        with Client(node.endpoint) as client:
+            grants = [pb.LeaseGrantRequest(TTL=1 << 30) for _ in range(500)]
+            assert all(send_all(pb.LeaseStub(client.channel).LeaseGrant, grants) == 500 for _ in range(10))
+            for first in range(0, 3600, 100):
+                if first == 3000:
+                    old_ctl(site, "backup", "now", f"--endpoints={node.endpoint}")
+                puts = [Put(key=b"%d" % i, value=os.urandom(100_000)) for i in range(first, first + 100)]
+                assert send_all(client.kv.Put, puts) == 100
+        wait_archived(cluster)
+        before = digest(node)
+        node.kill()
+        convert_in_little_memory(site, node.name)
+        convert_in_little_memory(site, f"{HERE}/old", f"{HERE}/new")
+        assert digest(archived_member(site, "new").start().wait_ready()) == before
         site.ctl("backup", "verify", "--replay", f"--repository={HERE}/new")
 
 

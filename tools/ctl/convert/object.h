@@ -39,6 +39,7 @@ struct rc1_name {
     struct object_path old, converted;
     uint64_t id;     /* of the cluster or the witness */
     uint64_t number; /* of a timeline record, or a witness's */
+    uint64_t bytes;  /* the old object's size, if it was listed */
 };
 
 struct rc1_name rc1_name_parse(const char *name);

@@ -15,6 +15,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "backup/format/base.h"
 #include "backup/format/marker.h"
 #include "backup/repository/probe.h"
 #include "backup/restore/worker_pool.h"
@@ -27,6 +28,7 @@
 #include "tools/ctl/convert/object.h"
 
 constexpr size_t BATCH_NAMES = 256;
+constexpr uint64_t BATCH_BYTES = 32 << 20; /* as stored; so large objects have fewer workers */
 constexpr uint32_t DEFAULT_HEARTBEAT_TIMEOUT_MS = 20'000;
 
 struct record_id {
@@ -66,6 +68,7 @@ struct conversion {
     /* For step 3. */
     struct rc1_name batch[BATCH_NAMES];
     size_t batch_count;
+    uint64_t batch_bytes;
     struct ctl_progress progress;
 };
 
@@ -86,7 +89,8 @@ static bool has_same_dir(const char *a, const char *b)
 static bool on_name(void *owner, const struct repository_entry *entry)
 {
     struct conversion *c = owner;
-    const struct rc1_name name = rc1_name_parse(entry->name);
+    struct rc1_name name = rc1_name_parse(entry->name);
+    name.bytes = entry->bytes;
     c->digest.bytes += entry->bytes;
     if (name.kind == RC1_OTHER)
         return true;
@@ -273,7 +277,7 @@ static bool batch_convert(struct conversion *c)
                                            .take = job_take,
                                            .owner = c };
     bool ok = worker_pool_run(&pool, &task, &c->main.error);
-    c->batch_count = 0;
+    c->batch_count = c->batch_bytes = 0;
     ctl_progress_show(&c->progress, "Converting", c->digest.bytes, c->first.bytes);
     return ok;
 }
@@ -283,7 +287,8 @@ static bool name_convert(struct conversion *c, const struct rc1_name *name)
     if (name->kind == RC1_RECORD || name->kind == RC1_WITNESS)
         return true;
     c->batch[c->batch_count++] = *name;
-    return c->batch_count < BATCH_NAMES || batch_convert(c);
+    c->batch_bytes += name->kind == RC1_BASE ? BASE_FILE_BYTES : name->bytes;
+    return (c->batch_count < BATCH_NAMES && c->batch_bytes < BATCH_BYTES) || batch_convert(c);
 }
 
 static bool files_convert(struct conversion *c)

@@ -3,7 +3,8 @@
  *
  * Thread:   main; blocking. Runs the loop, which must have no other work, and needs an
  *           IO_POOL_REMOTE thread for each of WORKER_POOL_HANDLES_MAX handles.
- * Bounds:   memory: one object and its converted form for each handle, and a few bytes for each
+ * Bounds:   memory: a few copies of one object for each handle, up to about 32 MiB as stored,
+ *           and a few bytes for each
  *           timeline and witness.
  * Errors:   false, with a message and a hint in `error`. */
 #ifndef TOOLS_CTL_CONVERT_REPOSITORY_H
