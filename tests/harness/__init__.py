@@ -3,3 +3,10 @@
 Test modules import from here, never from each other. pytest finds this package through tests/e2e/pytest.ini.
 Scripts set PYTHONPATH in their first line, and run from the repository's root.
 """
+
+import os
+
+# A program without credentials asks its cloud's metadata service. No test may reach the real one, so each is a closed
+# port on loopback, unless a test names its mock.
+os.environ.update(AWS_EC2_METADATA_SERVICE_ENDPOINT="http://127.0.0.1:1", GCE_METADATA_HOST="127.0.0.1:1",
+                  AZURE_POD_IDENTITY_AUTHORITY_HOST="http://127.0.0.1:1")
