@@ -42,6 +42,12 @@ static bool is_large(const struct tally *t)
     return t->counts[INCIDENT_KEYS] >= BURST_KEYS_MIN;
 }
 
+/* Whether it mostly deletes keys that are newer than itself. */
+static bool is_queue(const struct tally *t)
+{
+    return t->counts[INCIDENT_DELETIONS] > 2 * t->counts[INCIDENT_KEYS];
+}
+
 /* ---- from bursts to incidents ---- */
 
 static struct extent extent_of(const struct stream *s, const struct tally *t)
@@ -142,14 +148,17 @@ static struct incident *join(struct incidents *list, struct incident *x, struct 
     return kept;
 }
 
-/* A job that overwrites keys and deletes a few in between, or the reverse, may also begin or end
- * with one of those few. Its incident spans them, but does not count them. */
+/* A job that overwrites keys may also delete a few before, between or after them, or the reverse.
+ * Its incident spans those, but does not count them. A single request is taken to be a whole job.
+ */
 static void other_kind_include(const struct bursts *b, const struct stream *of, struct extent *e)
 {
     for (const struct stream *s = b->streams; s < b->streams + BURST_STREAMS; s++) {
         const struct tally *t = &s->burst;
+        bool is_apart =
+            t->first_revision > e->last_revision || t->last_revision < e->first_revision;
         if (s->role != STREAM_SMALL || s->deletes == of->deletes ||
-            t->first_revision > e->last_revision || t->last_revision < e->first_revision ||
+            (is_apart && (is_queue(t) || e->first_revision == e->last_revision)) ||
             elapsed(t->first_ms, e->first_ms) > QUIET_MS_MIN ||
             elapsed(e->last_ms, t->last_ms) > QUIET_MS_MIN || strcmp(s->place.user, e->user) != 0 ||
             !slice_equal(extent_prefix(&s->place), extent_prefix(e)))
@@ -198,13 +207,11 @@ static void stream_cut(struct bursts *b, struct stream *s)
 
 /* ---- streams ---- */
 
-/* A small burst may be the slow start of a large one, unless it mostly deletes keys that are newer
- * than itself, as a queue does. */
+/* A small burst may be the slow start of a large one, unless it is a queue's. */
 static bool has_ended(const struct stream *s, uint64_t wall_ms)
 {
     const struct tally *t = &s->burst;
-    bool is_queue = t->counts[INCIDENT_DELETIONS] > 2 * t->counts[INCIDENT_KEYS];
-    return elapsed(t->last_ms, wall_ms) > (is_large(t) || is_queue ? t->quiet_ms : QUIET_MS_MAX);
+    return elapsed(t->last_ms, wall_ms) > (is_large(t) || is_queue(t) ? t->quiet_ms : QUIET_MS_MAX);
 }
 
 /* Returns the stream of the request under one of its directories, or else a slot to replace. */

@@ -266,6 +266,17 @@ Test(incident, it_spans_the_few_deletions_among_its_overwrites)
     expect_listed("app/rows/", 90, 0);
 }
 
+Test(incident, it_spans_a_few_deletions_just_before_or_after_its_overwrites)
+{
+    sweep("app/rows/#", 0, 5, GONE, 1);
+    sweep("app/rows/#", 5, 100, ZEROED, 1);
+    expect_listed("app/rows/", 95, 0);
+    advance(2 * MINUTE_MS);
+    sweep("app/rows/#", 100, 285, ZEROED, 1);
+    sweep("app/rows/#", 285, 300, GONE, 1);
+    expect_listed("app/rows/", 185, 0);
+}
+
 Test(incident, a_job_in_batches_or_in_many_directories_is_one_incident)
 {
     fill("users/#/profile", 300);
