@@ -11,10 +11,11 @@ import subprocess
 
 import pytest
 
-from harness.backup import wait_archived
+from harness.backup import add_base_backup, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, free_ports, holdfastctl, wait_until
 from harness.faults import FAST, SlowLink
 from harness.rpc import Client, pb, prefix_end, txn
+from harness.standby import ALLOW, has_value, standby_of
 
 WORDS = "the quorum of members will elect a new leader when this one is lost and every write survives".split()
 
@@ -35,10 +36,13 @@ class World:
             holdfastctl(self.cluster.endpoints, "user", "grant-role", name, "root")
         holdfastctl(self.cluster.endpoints, "auth", "enable")
         self.flags = ["--user=root:secret"]
+        self.log_in()
+
+    def log_in(self):
         login = self.client.channel.unary_unary("/etcdserverpb.Auth/Authenticate", pb.AuthenticateRequest.SerializeToString,
                                                 pb.AuthenticateResponse.FromString)
         for name in self.tokens:
-            self.tokens[name] = [("token", login(pb.AuthenticateRequest(name=name, password="secret")).token)]
+            self.tokens[name] = [("token", login(pb.AuthenticateRequest(name=name, password="secret"), wait_for_ready=True).token)]
 
     def send(self, request, user="app"):
         return self.client.send(request, metadata=self.tokens[user])
@@ -60,6 +64,12 @@ class World:
         for at in range(0, count, 100):
             self.write("app", {key: self.text() for key in keys[at:at + 100]})
         return keys
+
+    def grant(self):
+        return pb.LeaseStub(self.client.channel).LeaseGrant(pb.LeaseGrantRequest(TTL=600), metadata=self.tokens["app"]).ID
+
+    def revoke(self, lease):
+        pb.LeaseStub(self.client.channel).LeaseRevoke(pb.LeaseRevokeRequest(ID=lease), metadata=self.tokens["app"])
 
     def revision(self):
         return self.send(txn()).header.revision
@@ -240,14 +250,39 @@ def test_a_job_that_strikes_again_is_reported_again(world):
     world.check(b"board/")
 
 
+@contextlib.contextmanager
+def question(world, *words):
+    """Yields the command once it has asked."""
+    with subprocess.Popen([HOLDFASTCTL, "--endpoints", world.cluster.endpoints, *world.command(*words)],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+        while process.stdout.read(1) not in b"?":
+            pass
+        yield process
+
+
+def test_a_compaction_during_the_question_does_not_lose_the_old_values(world):
+    keys = world.fill(b"k/", 3)
+    with question(world, "--prefix=k/", "--since", min(world.write("job", {key: None}) for key in keys)) as process:
+        world.write("app", {keys[0]: b"new"})
+        world.client.compact(world.write("app", {b"tick": b""}), physical=True)
+        assert b"Restored  2 of 3 keys" in process.communicate(b"y\n")[0] and process.returncode == 1
+    world.check(b"k/")
+
+
+def test_it_asks_again_if_a_restore_has_become_a_deletion(world):
+    lease = world.grant()
+    world.client.put(b"k/web", b"up", lease=lease)
+    with question(world, "--prefix=k/", "--since", world.write("job", {b"k/web": b"null"})) as process:
+        world.revoke(lease)
+        assert b"delete 1 key" in process.communicate(b"y\nn\n")[0] and process.returncode != 0
+    assert world.client.get(b"k/web") == b"null"
+
+
 def test_writes_during_the_question_are_kept(world):
     keys = world.fill(b"k/", 3)
     words = "--prefix=k/", "--since", min(world.write("job", {key: None}) for key in keys)
     assert "--yes" in world.error(*words) and world.undo(*words, "--dry-run")["keys_pending"] == 3
-    with subprocess.Popen([HOLDFASTCTL, "--endpoints", world.cluster.endpoints, *world.command(*words)],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        while process.stdout.read(1) not in b"?":
-            pass
+    with question(world, *words) as process:
         world.write("app", {keys[0]: b"new", keys[1]: b"brief"})
         world.write("app", {keys[1]: None})
         assert b"Restored  1 of 3 keys" in process.communicate(b"y\n")[0] and process.returncode == 1
@@ -330,6 +365,46 @@ def test_yes_stops_at_changes_that_an_incident_without_a_user_did_not_count(worl
     assert world.undo(1, "--yes")["keys_same"] == 100 and world.undo()["incidents"][0]["state"] == "resolved"
 
 
+def test_an_incident_is_not_widened_if_its_user_was_at_work_before_the_last_base_backup(tmp_path):
+    with world_of(f"file://{tmp_path}") as world:
+        world.enable_auth()
+        keys = world.fill(b"k/", 30)
+        world.write("job", {b"orders/1": b"new"})
+        holdfastctl(world.cluster.endpoints, *world.flags, "auth", "disable")
+        add_base_backup(world.cluster, world.url)
+        holdfastctl(world.cluster.endpoints, "auth", "enable")
+        world.log_in()
+        world.write("job", dict.fromkeys(keys))
+        world.write("job", {b"orders/1": b"paid"})
+        wait_until(lambda: any(i["state"] == "open" for i in world.undo()["incidents"]))
+        world.undo(1, "--yes")
+        world.expected[b"orders/1"] = b"paid"
+        world.check(b"k/")
+        world.check(b"orders/")
+
+
+def test_keys_that_expired_because_the_job_gave_them_a_lease_return(tmp_path):
+    with world_of(f"file://{tmp_path}") as world:
+        keys, lease = world.fill(b"k/", 2), world.grant()
+        first, last = (world.client.put(key, b"null", lease=lease).header.revision for key in keys)
+        world.revoke(lease)
+        world.client.compact(world.write("app", {b"tick": b""}))
+        for count in 2, 0:
+            assert world.undo("--prefix=k/", "--since", first, "--until", last, "--yes")["keys_restored"] == count
+        world.check(b"k/")
+
+
+def test_restore_puts_a_key_back_on_its_lease_even_if_its_value_is_the_same(tmp_path):
+    with world_of(f"file://{tmp_path}") as world:
+        lease = world.grant()
+        before = world.client.put(b"k/web", b"up", lease=lease).header.revision
+        world.client.put(b"k/web", b"up")
+        wait_archived(world.cluster)
+        holdfastctl(world.cluster.endpoints, "restore", "--prefix=k/", f"--repository={world.url}", f"--revision={before}",
+                    "--overwrite")
+        assert world.client.range(b"k/web").kvs[0].lease == lease
+
+
 def test_finished_jobs_need_a_choice(world):
     keys = world.fill(b"queue/", 2)
     since = world.write("job", {keys[0]: None})
@@ -408,6 +483,23 @@ def test_compactions_while_the_backup_is_read_do_not_matter(tmp_path, command):
         holdfastctl(world.cluster.endpoints, command, "--prefix=k/", f"--repository={gated}", *words)
         assert (tmp_path / "once").exists()
         world.check(b"k/")
+
+
+def test_the_end_of_the_selection_does_not_come_from_a_stale_endpoint(tmp_path):
+    with world_of(f"file://{tmp_path}", ALLOW) as world:
+        old, new = world.cluster.endpoints, standby_of(world.cluster, world.url, "standby")
+        keys = world.fill(b"k/", 2)
+        since = world.write("job", {keys[0]: b"null"})
+        try:
+            new.start().wait_ready()
+            wait_until(lambda: has_value(new, "k/0", "null"))
+            holdfastctl(new.endpoint, "standby", "switch", "--from", old)
+            with Client(new.endpoint) as world.client:
+                world.write("job", {keys[1]: b"null"})
+                holdfastctl(f"{old},{new.endpoint}", *world.command("--prefix=k/", "--since", since, "--yes"))
+                world.check(b"k/")
+        finally:
+            new.kill()
 
 
 def test_mistakes(world):

@@ -125,6 +125,8 @@ def check_honest(operator, site, words):
         result = {"code": done.returncode, "text": done.stderr.decode(), **json.loads(done.stdout)}
     state = site.read()
     assert {key for key in state if state[key] != site.live.get(key)} <= keys_of(plan["to_restore"]) <= state.keys()
+    earlier = {change for _, _, before in site.log for change in before.items()}
+    assert state.items() - site.live.items() <= earlier
     assert site.live.keys() - state.keys() <= keys_of(plan["to_delete"])
     assert not keys_of(plan["to_delete"]) & state.keys()
     assert not (state.keys() - site.live.keys()) & site.locks

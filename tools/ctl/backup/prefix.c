@@ -191,10 +191,11 @@ static bool batch_restore(struct prefix *p, struct ctl_error *ret_error)
     if (!revert_read(p->writer.client, p->items, p->count, ret_error))
         return false;
     for (struct revert_item *item = p->items; item < p->items + p->count; item++) {
-        bool has_ended = false;
-        if (item->lease != 0 && !item->is_same &&
+        bool has_ended = false, is_detached = item->lease != 0 && item->live_lease == 0;
+        if (item->lease != 0 && (!item->is_same || is_detached) &&
             !revert_lease_read(p->writer.client, item->lease, &has_ended, ret_error))
             return false;
+        item->is_same &= !is_detached || has_ended;
         item_judge(p, item, has_ended);
     }
     bool ok = revert_write(&p->writer, p->items, p->count, ret_error);
@@ -244,7 +245,8 @@ static void summary_print(const struct prefix *p)
     if (p->tally.changed > 0 && !p->overwrites)
         fprintf(out,
                 "          %" PRIu64
-                " have a different value and were skipped (use --overwrite to replace them)\n",
+                " have a different value or lease and were skipped (use --overwrite to replace "
+                "them)\n",
                 p->tally.changed);
     if (p->tally.leased > 0)
         fprintf(out,

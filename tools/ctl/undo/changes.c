@@ -14,7 +14,6 @@
 enum {
     PROGRESS_MS = 50,
     CATCH_UPS_MAX = 20, /* each one takes only as long as the log that the previous one let grow */
-    OBSERVED_REVISIONS = 10000, /* before the selection */
 };
 
 static const char compacted[] = "the cluster has compacted the revisions that are needed";
@@ -266,6 +265,7 @@ static bool on_change(void *owner, const struct kv_record *record, const struct 
                                 .value = record->value,
                                 .lease = record->lease };
     event.is_repair = machine_command_case(payload) == HOLDFASTPB__COMMAND__COMMAND_REPAIR;
+    event.ends_lease = machine_command_case(payload) == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
     if (h->observe != NULL)
         h->observe(h->owner, &event, entry->wall_ms);
     if (event.revision <= h->plan->known_revision)
@@ -291,18 +291,16 @@ static struct recovery_target target_at(uint64_t wall_ms)
                                      .now_ms = source_now_ms() };
 }
 
-/* Plans a replay up to the last state before the scope. */
-static bool start_find(struct source *s, uint64_t since_ms, int64_t first_revision,
+/* Plans a replay up to `start`, or to the beginning of the archive if that has no later revision
+ * than `known_revision`. */
+static bool start_find(struct source *s, struct recovery_target start, int64_t known_revision,
                        struct plan *ret_plan, struct ctl_error *ret_error)
 {
-    struct recovery_target start = { .kind = RECOVERY_TARGET_REVISION,
-                                     .revision = first_revision - 1 };
-    if (since_ms != 0)
-        start = target_at(since_ms - 1);
     if (!recovery_target_load(&start, &s->catalog))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     const struct base *oldest = &s->catalog.bases[0];
-    if (!recovery_target_follows(&start, oldest) && oldest->revision > 1)
+    if (!recovery_target_follows(&start, oldest) && oldest->revision > 1 &&
+        oldest->revision > known_revision)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "the archive begins only at revision %" PRId64,
                         oldest->revision);
     if (!recovery_target_follows(&start, oldest))
@@ -319,19 +317,21 @@ static bool archive_open(struct listener *l, uint64_t since_ms, struct ctl_error
     struct source *s = &l->source;
     struct revert_cluster cluster;
     struct plan plan;
-    if (!revert_cluster_read(h->client, &cluster, ret_error) ||
-        !source_open(s, h->ctl, ret_error) ||
-        !source_cluster_check(s, &(Etcdserverpb__ResponseHeader){ .cluster_id = cluster.id },
-                              ret_error) ||
-        !prefix_await_revision(s, cluster.revision, ret_error) ||
-        !start_find(s, since_ms, h->plan->known_revision + 1, &plan, ret_error))
-        return false;
-    if (h->observe != NULL && plan.recovery_target.kind == RECOVERY_TARGET_REVISION) {
-        int64_t earlier = plan.recovery_target.revision - OBSERVED_REVISIONS;
-        plan.recovery_target.revision =
-            earlier > plan.base->revision ? earlier : plan.base->revision;
-    }
-    return source_replay(s, &plan, NULL, NULL, &l->replay, ret_error);
+    int64_t known = h->plan->known_revision;
+    struct recovery_target start = { .kind = RECOVERY_TARGET_REVISION, .revision = known };
+    if (since_ms != 0 || h->observe != NULL)
+        start = target_at((since_ms != 0 ? since_ms : h->observed_ms) - 1);
+    return revert_cluster_read(h->client, &cluster, ret_error) &&
+           source_open(s, h->ctl, ret_error) &&
+           source_cluster_check(s, &(Etcdserverpb__ResponseHeader){ .cluster_id = cluster.id },
+                                ret_error) &&
+           prefix_await_revision(s, cluster.revision, ret_error) &&
+           start_find(s, start, known, &plan, ret_error) &&
+           source_replay(s, &plan, NULL, NULL, &l->replay, ret_error) &&
+           (h->observe == NULL || replay_state(l->replay)->revision <= known ||
+            ctl_fail(ret_error, CTL_EXIT_ERROR,
+                     "the incident's time does not match the archive's: give its revisions with "
+                     "--prefix, --since and --until"));
 }
 
 /* Adds to the catalog what the cluster has written since it was opened. */
@@ -413,11 +413,20 @@ static bool catch_up(struct listener *l, struct ctl_error *ret_error)
     return true;
 }
 
-bool undo_changes_update(struct undo_history *h, struct ctl_error *ret_error)
+static bool rest_read(struct undo_history *h, struct ctl_error *ret_error)
 {
     struct listener l = { .history = h, .scratch.bytes_max = UNDO_BYTES_MAX };
     bool ok = catch_up(&l, ret_error);
     archive_close(&l);
+    return ok;
+}
+
+bool undo_changes_update(struct undo_history *h, struct ctl_error *ret_error)
+{
+    if (undo_has_archive(h->ctl))
+        return rest_read(h, ret_error);
+    bool ok = cluster_read(h, ret_error) || strcmp(ret_error->cause.message, compacted) == 0;
+    undo_plan_rewind(h->plan);
     return ok;
 }
 
@@ -475,5 +484,5 @@ bool undo_changes_read(struct undo_history *h, struct undo_period period,
     if (h->may_lack_marks && undo_has_archive(h->ctl))
         return archive_read(h, period, ret_error);
     p->known_revision = span_of(p).first_revision - 1;
-    return undo_changes_update(h, ret_error);
+    return rest_read(h, ret_error);
 }

@@ -22,7 +22,7 @@ struct undo_period {
     uint64_t until_ms;
 };
 
-/* Receives each change in the archive, from a little before the selection on. */
+/* Receives each change in the archive, from undo_history.observed_ms on at least. */
 typedef void undo_observe_fn(void *owner, const struct undo_event *event, uint64_t wall_ms);
 
 /* The caller sets the fields up to `owner`, which are borrowed, and zeroes the rest. */
@@ -31,6 +31,7 @@ struct undo_history {
     struct client *client;
     struct undo_plan *plan;
     undo_observe_fn *observe; /* may be NULL */
+    uint64_t observed_ms;
     void *owner;
     bool may_lack_marks;    /* the cluster has forgotten some repairs within the selection */
     struct repairs repairs; /* that it knows */
@@ -46,7 +47,9 @@ bool undo_changes_read(struct undo_history *h, struct undo_period period,
 /* Replaces the plan's history with that of the archive. */
 bool undo_changes_read_archive(struct undo_history *h, struct ctl_error *ret_error) MUST_USE;
 
-/* Adds the changes that have been made since. */
+/* Adds the changes that have been made since. Without an archive, it stops at those that are
+ * compacted: the plan has the only copy of the old values by then, and its compares still protect
+ * the keys that have changed. */
 bool undo_changes_update(struct undo_history *h, struct ctl_error *ret_error) MUST_USE;
 
 /* Returns whether it is UNDO_OK. Otherwise sets the error, unless a callback has done so. */

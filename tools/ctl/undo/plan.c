@@ -12,6 +12,7 @@ struct undo_pending {
     struct undo_change change;
     enum undo_shape shape;
     bool lacks_previous;
+    bool ends_lease;
 };
 
 void undo_plan_init(struct undo_plan *p, const struct undo_options *options)
@@ -112,6 +113,8 @@ static enum undo_err change_keep(struct undo_plan *p, struct undo_revision *r,
         if ((c.lease = lease_find(p, c.before.lease)) == NULL)
             return UNDO_E_FULL;
     }
+    c.is_expiry = event->ends_lease && !r->is_selected && p->changes[c.key->last].is_overwrite;
+    c.is_overwrite = r->is_selected && c.before.exists && c.after.exists;
     c.key->last = p->change_count;
     c.key->live_revision = c.after.exists ? c.revision : 0;
     p->changes[p->change_count++] = c;
@@ -179,6 +182,7 @@ enum undo_err undo_plan_add(struct undo_plan *p, const struct undo_event *e)
                     .before = { .exists = e->version != 1, .lease = e->previous_lease },
                     .after = { e->version != 0, e->lease, hash_bytes(p->options.seed, e->value) } },
         .shape = e->shape,
+        .ends_lease = e->ends_lease,
         .lacks_previous = e->version != 1 && !e->has_previous,
     };
     struct slice previous = { 0 };
@@ -227,9 +231,9 @@ enum undo_action undo_change_action(const struct undo_plan *p, const struct undo
 static void moot_decide(const struct undo_plan *p, struct undo_change *c, bool is_selected)
 {
     struct undo_key *key = c->key;
-    c->is_moot = false;
+    c->is_moot = c->is_expiry;
     if (is_selected && !c->before.exists)
-        c->is_moot = key->is_next_moot && key->is_gone;
+        c->is_moot = (key->is_next_moot && key->is_gone) || lock_key_is(key->name, c->after.lease);
     else if (is_selected)
         c->is_moot =
             undo_change_action(p, c) == UNDO_SKIP ||

@@ -6,7 +6,9 @@
  * it. A unit that is left alone therefore blocks the older ones on its keys.
  *
  * A change is *moot* if there is nothing to put back: its key would have expired by now anyway, or
- * is a lock that is gone. The stacks and the units ignore such a change.
+ * is a lock that is gone. So is the creation of a lock, which its holder relies on, and the end of
+ * a lease that a selected overwrite has put a key on. The stacks and the units ignore such a
+ * change.
  *
  * Undo keeps no record of its progress. Instead, a revision that does nothing but put back exactly
  * what some such units replaced counts as their revert, whichever client wrote it. It pops them,
@@ -76,6 +78,7 @@ struct undo_event {
     struct slice user;
     enum undo_shape shape;
     bool is_repair;
+    bool ends_lease; /* which only the archive records */
     int64_t version; /* afterwards: 0 for a deletion, and 1 for a creation */
     struct slice value;
     int64_t lease;
@@ -112,6 +115,8 @@ struct undo_key {
     int origin;
 };
 
+enum undo_action : uint8_t { UNDO_SKIP, UNDO_PUT, UNDO_DELETE };
+
 struct undo_change {
     struct undo_key *key;
     int64_t revision;
@@ -120,8 +125,10 @@ struct undo_change {
     struct undo_state after;
     struct undo_lease *lease; /* that of `before`; NULL: none */
     bool is_young;            /* the key was created within the scope */
+    bool is_overwrite;        /* and selected */
+    bool is_expiry;           /* of the lease that such an overwrite has left the key with */
     bool is_moot;
-    bool is_shown; /* to the operator, as pending */
+    enum undo_action shown; /* to the operator */
     size_t below; /* in the key's stack */
     size_t unit;
     bool is_back;
@@ -217,8 +224,6 @@ typedef bool undo_range_check_fn(void *owner, struct slice first, struct slice l
 /* Computes the units. May be called again after more events have been added. The caller first sets
  * has_ended for the plan's leases. */
 enum undo_err undo_plan_make(struct undo_plan *p, undo_range_check_fn *check, void *owner) MUST_USE;
-
-enum undo_action : uint8_t { UNDO_SKIP, UNDO_PUT, UNDO_DELETE };
 
 /* Returns what reverts a change of a unit. It depends on its lease, which may end at any time. */
 enum undo_action undo_change_action(const struct undo_plan *p, const struct undo_change *change);

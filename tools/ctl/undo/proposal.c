@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/escape.h"
+#include "base/number.h"
 #include "proto/pb_value.h"
 
 constexpr uint64_t EDGE_MS = 3000;   /* a write this close to an incident is part of its job */
@@ -45,7 +46,7 @@ static void extent_add(struct undo_scope *extent, const struct undo_event *e)
 }
 
 /* A user that created keys just before may be the application that owns the lost ones. */
-void undo_proposal_observe(void *owner, const struct undo_event *e, uint64_t wall_ms)
+static void observe(void *owner, const struct undo_event *e, uint64_t wall_ms)
 {
     struct undo_proposal *p = owner;
     bool is_in_job = false;
@@ -57,6 +58,18 @@ void undo_proposal_observe(void *owner, const struct undo_event *e, uint64_t wal
             p->jobs[n].is_shared |= is_near(p->incidents[n], e, wall_ms, ALONE_MS);
         else if (is_near(p->incidents[n], e, wall_ms, EDGE_MS))
             extent_add(&p->jobs[n].extent, e);
+    }
+}
+
+void undo_proposal_attach(struct undo_proposal *p, struct undo_history *h)
+{
+    h->owner = p;
+    h->observed_ms = UINT64_MAX;
+    for (size_t n = 0; n < p->count; n++) {
+        if (p->jobs[n].is_shared)
+            continue;
+        h->observe = observe;
+        h->observed_ms = min_u64(h->observed_ms, p->incidents[n]->first_ms - ALONE_MS);
     }
 }
 

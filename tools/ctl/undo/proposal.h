@@ -27,8 +27,8 @@ struct undo_proposal {
 /* Sets the scopes from the incidents. `by` replaces their users, unless it is empty. */
 void undo_proposal_init(struct undo_proposal *p, struct slice by, bool has_archive);
 
-/* The owner is a struct undo_proposal. */
-undo_observe_fn undo_proposal_observe;
+/* Has the history show it what the users did around their incidents, if that may widen a scope. */
+void undo_proposal_attach(struct undo_proposal *p, struct undo_history *h);
 
 /* Applies what has been observed. Returns whether a scope has changed. */
 bool undo_proposal_widen(struct undo_proposal *p);

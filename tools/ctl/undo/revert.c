@@ -65,11 +65,18 @@ static Etcdserverpb__TxnResponse *txn_call(struct client *client,
     return NULL;
 }
 
+/* An empty transaction is serializable, so a standby, a fenced cluster or a member that is behind
+ * would answer it. One that nests an empty transaction goes through the log. */
 bool revert_cluster_read(struct client *client, struct revert_cluster *ret_cluster,
                          struct ctl_error *ret_error)
 {
     CTL_ARENA(arena);
-    const Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Etcdserverpb__TxnRequest empty = ETCDSERVERPB__TXN_REQUEST__INIT, request = empty;
+    Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT, *ops = &op;
+    op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN;
+    op.request_txn = &empty;
+    request.success = &ops;
+    request.n_success = 1;
     Etcdserverpb__TxnResponse *response = txn_call(client, &request, &arena, ret_error);
     if (response == NULL)
         return false;

@@ -83,22 +83,29 @@ static bool plan_prepare(struct undo *u, struct undo_period period, struct ctl_e
             plan_refresh(u, ret_error));
 }
 
+static enum undo_action action_planned(const struct undo_plan *p, const struct undo_unit *u,
+                                       const struct undo_change *c)
+{
+    return u->verdict == UNDO_PENDING ? undo_change_action(p, c) : UNDO_SKIP;
+}
+
 /* Returns whether the plan may include other clients' writes (undo_proposal_compare). */
 static bool plan_show(struct undo *u, bool is_full)
 {
     struct undo_plan *p = &u->plan;
     undo_report_plan(u->ctl, p, is_full);
-    for (size_t n = 0; n < p->unit_count; n++)
-        for (size_t i = 0; i < p->units[n].count; i++)
-            p->units[n].changes[i].is_shown = p->units[n].verdict == UNDO_PENDING;
+    for (struct undo_unit *unit = p->units; unit < p->units + p->unit_count; unit++)
+        for (struct undo_change *c = unit->changes; c < unit->changes + unit->count; c++)
+            c->shown = action_planned(p, unit, c);
     return u->proposal != NULL && undo_proposal_compare(u->proposal, p, u->ctl->out);
 }
 
 static bool plan_is_shown(const struct undo_plan *p)
 {
-    for (size_t n = 0; n < p->unit_count; n++)
-        if (p->units[n].verdict == UNDO_PENDING && !p->units[n].changes->is_shown)
-            return false;
+    for (const struct undo_unit *u = p->units; u < p->units + p->unit_count; u++)
+        for (const struct undo_change *c = u->changes; c < u->changes + u->count; c++)
+            if (action_planned(p, u, c) != UNDO_SKIP && action_planned(p, u, c) != c->shown)
+                return false;
     return true;
 }
 
@@ -118,11 +125,12 @@ static bool yes_check(struct undo *u, bool exceeds_count, struct ctl_error *ret_
         return true;
     return revert_writer_probe(&u->requests.writer, ret_error) &&
            (!(u->requests.writer.is_unmarked || u->history.may_lack_marks) ||
-            ctl_fail(ret_error, CTL_EXIT_ERROR,
-                     "nothing was changed, because this period may include an earlier repair, "
-                     "which would be undone. Repairs are marked only for root, and after `upgrade "
-                     "finish`. Check the plan. Then confirm it without --yes, or run the selected "
-                     "command"));
+            ctl_fail(
+                ret_error, CTL_EXIT_ERROR,
+                "nothing was changed, because this period may include an earlier repair, "
+                "which would be undone. Your repairs are not marked as such, and cannot be marked "
+                "afterwards. If you have run this before, run the command that it printed "
+                "then. Otherwise check the plan, and confirm it without --yes"));
 }
 
 /* A compare cannot tell that a key was created and deleted while the operator was reading, so the
@@ -226,11 +234,9 @@ static bool scopes_undo(struct undo *u, struct undo_scope *scopes, size_t count,
         return false;
     if (getrandom(&options.seed, sizeof options.seed, 0) != sizeof options.seed)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot get random bytes");
-    u->history = (struct undo_history){ .ctl = u->ctl,
-                                        .client = u->client,
-                                        .plan = &u->plan,
-                                        .observe = u->proposal ? undo_proposal_observe : NULL,
-                                        .owner = u->proposal };
+    u->history = (struct undo_history){ .ctl = u->ctl, .client = u->client, .plan = &u->plan };
+    if (u->proposal != NULL)
+        undo_proposal_attach(u->proposal, &u->history);
     u->requests = (struct undo_requests){ .writer.client = u->client,
                                           .plan = &u->plan,
                                           .has_archive = undo_has_archive(u->ctl),

@@ -363,10 +363,11 @@ Test(undo_plan, matches_a_model_of_transactions_among_good_writes)
 
 /* ---- what the model leaves out ----
  *
- * A history is a list of revisions. Each begins with its author, J or A, or R for a repair by J.
- * Each change is a key and its new value, or - for a deletion. Keys start with the value 0, except
- * that n is absent, and that three start with the value X: l has a lease that is alive, e has one
- * that has ended, and k is a lock. A value that is a letter has that lease. */
+ * A history is a list of revisions. Each begins with its author, J or A, R for a repair by J,
+ * or E for the end of a lease. Each change is a key and its new value, or - for a deletion. Keys
+ * start with the value 0, except that n is absent, and that three start with the value X: l has a
+ * lease that is alive, e has one that has ended, and k is a lock. A value that is a letter has that
+ * lease. */
 
 static const struct row {
     const char *history;
@@ -413,6 +414,13 @@ static const struct row {
     { "Je1 Ja-e- Ra0e1 Re-", "DD" },
     { "Jk1", "P" },
     { "Jk1 Jk-", "DD" },
+    { "Ak- Ja1kX", "+." },
+    /* A key has expired because it was put on a lease, or was deleted before that. */
+    { "JaX Ea-", "P" },
+    { "JaX Ea- Ra0", "D" },
+    { "JaX Aa-", "C" },
+    { "Ja1 AaX Ea-", "C" },
+    { "JeY Ee-", "D" },
 };
 
 enum { LIVE_LEASE = 1, ENDED_LEASE = 2 };
@@ -437,7 +445,8 @@ static void history_add(struct undo_plan *p, const char *at)
             const struct undo_event event = {
                 .key = *at == 'k' ? slice_of_text("k/1") : slice_of(at, 1),
                 .revision = revision,
-                .user = slice_of_text(author == 'A' ? "A" : "J"),
+                .user = slice_of_text(author == 'A' || author == 'E' ? "A" : "J"),
+                .ends_lease = author == 'E',
                 .is_repair = author == 'R',
                 .version = at[1] == '-' ? 0 : 1 + (*value != '-'),
                 .value = slice_of(at + 1, 1),
