@@ -13,10 +13,12 @@ import pytest
 
 from harness import layout
 from harness.backup import BUMP, wait_archived
-from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, holdfastctl, revision_of, wait_until
+from harness.certs import Authority
+from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, control, free_ports, holdfastctl, revision_of, wait_until
 from harness.faults import small_disk
 from harness.metrics import metric
 from harness.standby import accepts_writes, gate, has_value, standby_of, standbys_of, state
+from harness.tls import TlsNode, server_flags
 
 
 @pytest.mark.smoke
@@ -88,6 +90,42 @@ def test_a_promotion_needs_a_confirmation(repository):
         assert promote_at_a_terminal(standby, b"n\n").returncode == 1
         assert promote_at_a_terminal(standby, b"y\n").returncode == 0
         assert accepts_writes(standby.endpoint)
+
+
+def test_a_member_that_demands_a_user_is_alive(archived, standby):
+    standby.start().wait_ready()
+    for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
+        holdfastctl(archived.endpoints, *words.split())
+    refused = control(standby, "standby", "promote", "--old-members-stopped", "--without-archive", check=False)
+    assert refused.returncode == 1 and b"still responds" in refused.stderr
+
+
+def test_a_member_with_an_unknown_certificate_is_alive(repository, tmp_path_factory):
+    flags = server_flags(Authority(tmp_path_factory.mktemp("certs")), "--backup-repository", repository)
+    with Cluster(1, flags, node_class=TlsNode) as old, standbys_of(repository, repository) as group:
+        old.start()
+        [standby] = group.start().nodes
+        wait_until(lambda: b"https://" in holdfastctl(standby.endpoint, "member", "list", "--consistency=s").stdout)
+        refused = control(standby, "standby", "promote", "--old-members-stopped", "--without-archive", check=False)
+        assert refused.returncode == 1 and b"still responds" in refused.stderr
+
+
+@pytest.mark.parametrize("flags", [[], ["--without-archive"]])
+def test_a_primary_that_serves_another_standby_is_alive(repository, flags):
+    """The primary is cut off from the operator, the repository and the first standby."""
+    hidden = f"--advertise-client-urls=http://127.0.0.1:{free_ports(1)[0]}"
+    with Cluster(1, ["--backup-repository", repository, "--backup-heartbeat-timeout=1s", hidden]) as old, \
+            standbys_of(old.peer_urls, repository, size=2) as group:
+        cut = gate(old.nodes[0], repository)
+        first, second = group.nodes
+        first.flags[first.flags.index("--standby-of") + 1] = repository
+        wait_archived(old.start())
+        group.start()
+        wait_until(lambda: "replicating from the member" in state(second), "the second standby does not stream")
+        cut.touch()
+        wait_until(lambda: "has not written to this repository" in state(first), "no silence")
+        refused = holdfastctl(group.endpoints, "standby", "promote", "--old-members-stopped", *flags, check=False)
+        assert refused.returncode == 1 and b"still serves the standby" in refused.stderr
 
 
 def test_a_promotion_warns_of_the_old_region(archived, standby):

@@ -35,6 +35,13 @@ static void probe_check_alarms(struct ctl_probe *p, struct client *client)
                  corrupt ? "CORRUPT " : "");
 }
 
+/* As in etcd, a call without a user is an invalid argument. */
+static bool is_denial(enum grpc_status code)
+{
+    return code == GRPC_UNAUTHENTICATED || code == GRPC_PERMISSION_DENIED ||
+           code == GRPC_INVALID_ARGUMENT;
+}
+
 static void *probe_run(void *argument)
 {
     struct ctl_probe *p = argument;
@@ -42,8 +49,13 @@ static void *probe_run(void *argument)
     if (!ctl_client_open(p->ctl, &p->endpoint, 1, &client, &p->error))
         return NULL;
     uint64_t start_ns = clock_now_ns();
-    p->response = ctl_ask(client, p->method, p->request, &p->arena, &p->error);
+    struct client_error why;
+    p->response = client_ask(client, p->method, p->request, &p->arena, &why);
     p->took_ns = clock_now_ns() - start_ns;
+    if (!p->response) {
+        ctl_error_of_call(&why, &p->error);
+        p->is_denied = is_denial(why.code) || client_was_rejected(client);
+    }
     if (p->response && p->checks_alarms)
         probe_check_alarms(p, client);
     client_close(client);

@@ -19,6 +19,7 @@ struct ctl_probe {
     char name[CLIENT_ENDPOINT_BYTES_MAX + 1];
     ProtobufCMessage *response; /* NULL: the call failed; see `error` */
     struct ctl_error error;
+    bool is_denied; /* it failed because of credentials or TLS, so a server is running there */
     uint64_t took_ns;
 
     struct arena arena;

@@ -20,16 +20,23 @@ Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl, str
     return ctl_call(ctl, &client_cluster_member_list, &request.base, arena, ret_error);
 }
 
-/* Requests each member's status. They are most likely all down, so the timeout is capped. */
+/* Some of these endpoints are likely to be down, so the timeout is capped. */
+static struct ctl_probes probes_run(const struct ctl *ctl, const struct slice *urls, size_t count,
+                                    const struct ctl_probe *spec, uint64_t timeout_ms)
+{
+    static struct ctl short_timeout; /* large */
+    short_timeout = *ctl;
+    struct flag_value *timeout = ctl_flag_override(&short_timeout.args, &ctl_command_timeout_flag);
+    timeout->ms = timeout->ms > timeout_ms ? timeout_ms : timeout->ms;
+    return ctl_probes_run(&short_timeout, urls, count, spec);
+}
+
+/* Requests each member's status. */
 static struct ctl_probes members_probe(const struct ctl *ctl,
                                        const Etcdserverpb__MemberListResponse *list,
                                        uint64_t timeout_ms)
 {
-    static struct ctl short_timeout; /* large */
     static const Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    short_timeout = *ctl;
-    struct flag_value *timeout = ctl_flag_override(&short_timeout.args, &ctl_command_timeout_flag);
-    timeout->ms = timeout->ms > timeout_ms ? timeout_ms : timeout->ms;
     const struct ctl_probe spec = { .method = &client_maintenance_status, .request = &status.base };
     struct slice urls[CTL_ENDPOINT_COUNT_MAX];
     size_t count = 0;
@@ -37,7 +44,7 @@ static struct ctl_probes members_probe(const struct ctl *ctl,
         for (size_t k = 0; k < list->members[i]->n_clienturls && count < CTL_ENDPOINT_COUNT_MAX;
              k++)
             urls[count++] = slice_of_text(list->members[i]->clienturls[k]);
-    return ctl_probes_run(&short_timeout, urls, count, &spec);
+    return probes_run(ctl, urls, count, &spec, timeout_ms);
 }
 
 /* ---- signs of life ---- */
@@ -48,7 +55,7 @@ static bool refuse(struct ctl_error *ret_error, const char *sign, const char *wh
 {
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
                     "the old cluster still %s %s, so promoting would lose writes and could cause "
-                    "split brain; use `standby switch`, stop it first, or add --force",
+                    "split brain; use `standby switch`, stop it first, or add --force to fence it",
                     sign, where);
 }
 
@@ -58,7 +65,7 @@ static bool members_are_silent(const struct ctl *ctl, const Etcdserverpb__Member
     struct ctl_probes probes = members_probe(ctl, list, timeout_ms);
     bool is_down = true;
     for (size_t i = 0; i < probes.count && probes.items && is_down; i++)
-        is_down = probes.items[i].response == NULL ||
+        is_down = (!probes.items[i].response && !probes.items[i].is_denied) ||
                   refuse(ret_error, "responds at", probes.items[i].name);
     ctl_probes_done(&probes);
     return is_down;
@@ -68,6 +75,23 @@ static bool members_are_silent(const struct ctl *ctl, const Etcdserverpb__Member
 static bool standby_is_alone(const Holdfastpb__StandbyResponse *r, struct ctl_error *ret_error)
 {
     return r && (r->member[0] == '\0' || refuse(ret_error, "serves the standby at", r->member));
+}
+
+/* The chosen standby may be the only one that is cut off from the members. */
+static bool group_is_alone(const struct ctl *group, struct ctl_error *ret_error)
+{
+    static const Holdfastpb__StandbyRequest query = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    const struct ctl_probe spec = { .method = &standby_method, .request = &query.base };
+    struct ctl_probes probes =
+        probes_run(group, group->args.endpoints, group->args.endpoint_count, &spec, BRIEF_PROBE_MS);
+    bool is_alone = true;
+    for (size_t i = 0; i < probes.count && is_alone; i++) {
+        const Holdfastpb__StandbyResponse *r =
+            (const Holdfastpb__StandbyResponse *)probes.items[i].response;
+        is_alone = !r || standby_is_alone(r, ret_error);
+    }
+    ctl_probes_done(&probes);
+    return is_alone;
 }
 
 static const Holdfastpb__StandbyResponse *observe(const struct ctl *ctl, struct arena *arena,
@@ -134,19 +158,20 @@ static bool silence_wait(const struct ctl *ctl, uint64_t began_ms,
     }
 }
 
-bool old_cluster_check(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
-                       bool without_archive, enum old_cluster_state *ret_state,
-                       struct ctl_error *ret_error)
+bool old_cluster_check(const struct ctl *ctl, const struct ctl *group,
+                       const Etcdserverpb__MemberListResponse *list, bool without_archive,
+                       enum old_cluster_state *ret_state, struct ctl_error *ret_error)
 {
     CTL_ARENA(arena);
     *ret_state = OLD_CLUSTER_UNKNOWN;
     if (without_archive)
         return members_are_silent(ctl, list, PROBE_MS_MAX, ret_error) &&
-               standby_is_alone(standby_require(ctl, nullptr, &arena, ret_error), ret_error);
+               standby_is_alone(standby_require(ctl, nullptr, &arena, ret_error), ret_error) &&
+               group_is_alone(group, ret_error);
     uint64_t began_ms = clock_now_ms();
     return observe(ctl, &arena, ret_error) &&
            members_are_silent(ctl, list, BRIEF_PROBE_MS, ret_error) &&
-           silence_wait(ctl, began_ms, ret_state, ret_error);
+           silence_wait(ctl, began_ms, ret_state, ret_error) && group_is_alone(group, ret_error);
 }
 
 /* ---- fencing ---- */

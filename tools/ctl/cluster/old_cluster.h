@@ -19,12 +19,13 @@ enum old_cluster_state : uint8_t {
     OLD_CLUSTER_FENCED,
 };
 
-/* Fails if one of these members responds to this machine or to the standby at --endpoints, or if
- * the cluster still writes to its repository. That takes up to a heartbeat timeout to rule out,
- * unless `without_archive` skips it. */
-bool old_cluster_check(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
-                       bool without_archive, enum old_cluster_state *ret_state,
-                       struct ctl_error *ret_error) MUST_USE;
+/* Fails if one of these members responds to this machine, even with a denial, or serves the chosen
+ * standby (`ctl`) or another in --endpoints (`group`), or if the cluster still writes to its
+ * repository. That takes up to a heartbeat timeout to rule out, unless `without_archive` skips it.
+ */
+bool old_cluster_check(const struct ctl *ctl, const struct ctl *group,
+                       const Etcdserverpb__MemberListResponse *list, bool without_archive,
+                       enum old_cluster_state *ret_state, struct ctl_error *ret_error) MUST_USE;
 
 /* After the promotion, raises the MOVED alarm through any old member that responds. Returns
  * whether one has confirmed that. `old` may be NULL. */

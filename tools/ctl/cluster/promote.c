@@ -16,7 +16,7 @@ static const struct flag keep_revisions_flag =
          "do not bump the revision; safe only if no writes were lost");
 static const struct flag force_flag =
     FLAG("force", FLAG_BOOL, "false",
-         "promote even if the old cluster is alive, and lose its latest writes");
+         "promote even if the old cluster is alive: fence it, and lose its latest writes");
 static const struct flag stopped_flag =
     FLAG("old-members-stopped", FLAG_BOOL, "false",
          "confirm that the old members serve no clients, instead of at the prompt");
@@ -66,8 +66,8 @@ static bool preconditions_check(struct promotion *p, const Etcdserverpb__MemberL
     bool is_forced = ctl_flag_bool(&ctl->args, &force_flag);
     bool is_confirmed = is_forced || ctl_flag_bool(&ctl->args, &stopped_flag);
     *ret_state = OLD_CLUSTER_UNKNOWN;
-    if (!is_forced &&
-        !(old && old_cluster_check(p->chosen, old, request->without_archive, ret_state, &p->why)))
+    if (!is_forced && !(old && old_cluster_check(p->chosen, ctl, old, request->without_archive,
+                                                 ret_state, &p->why)))
         return false;
     const Holdfastpb__StandbyResponse *r = standby_require(p->chosen, nullptr, &arena, &p->why);
     if (!r)
