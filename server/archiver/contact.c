@@ -13,20 +13,31 @@ constexpr uint64_t INTERVAL_MS = 1000;
 
 /* ---- what peers report ---- */
 
-static bool supersedes(const struct lineage *other, const struct lineage *own)
+/* A promotion that serves without a record may append one only after a record of its parent
+ * (chain_rule.h). Before it has writes, its record may merely be waiting to be adopted. */
+static bool has_lost_race(const struct node *node, const struct lineage *other)
 {
-    return own->history != 0 && own->unrecorded == 0 &&
-           lineage_compare(other, own) == LINEAGE_LATER;
+    const struct succession *own = node_succession(node);
+    return own->reason == EPOCH_PROMOTION && own->lineage.unrecorded == 1 &&
+           succession_has_writes(own, node_machine_state(node)->revision) &&
+           other->unrecorded == 0 && other->epoch != epoch_of(own->fork.term);
+}
+
+static bool supersedes(const struct lineage *other, const struct node *node)
+{
+    const struct lineage *own = node_lineage(node);
+    return own->history != 0 && lineage_compare(other, own) == LINEAGE_LATER &&
+           (own->unrecorded == 0 || has_lost_race(node, other));
 }
 
 bool contact_is_superseded(const struct contact *c)
 {
-    return supersedes(&c->later, node_lineage(c->node));
+    return supersedes(&c->later, c->node);
 }
 
 static void lineage_record(struct contact *c, struct lineage other, const char *url)
 {
-    if (!supersedes(&other, node_lineage(c->node)))
+    if (!supersedes(&other, c->node))
         return;
     c->later = other;
     escape_terminal_copy(c->later_url, sizeof c->later_url, slice_of_text(url));

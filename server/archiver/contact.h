@@ -10,7 +10,7 @@
  * Only a cluster that was promoted, or has lifted its fence, tells its lineage unasked. A test
  * restore may have been started with a copy of the configuration, and must not stop the original.
  * An epoch without a record cannot be ordered against the later timelines of its parent, so only
- * the repository fences it.
+ * the repository fences it, unless it is a promotion and a third epoch has stored a record since.
  *
  * The question is a log query (rpc/peer/log.h) for the entries after index 0. No standby sends
  * that, and a member of 1.0.0-rc.2 refuses it with its lineage, which is all that is needed.

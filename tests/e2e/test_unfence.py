@@ -6,7 +6,7 @@ import re
 from harness.backup import wait_archived
 from harness.cluster import Cluster, control, holdfastctl, status, wait_until
 from harness.http1 import fetch, post
-from harness.standby import accepts_writes, standby_of, unreachable
+from harness.standby import accepts_writes, gate, standby_of, standbys_of, unreachable
 
 
 def fence(node):
@@ -58,3 +58,21 @@ def test_a_superseded_cluster_is_unfenced_only_by_naming_the_timeline(repository
             standby.wait_for("restarting as a standby of its successor")  # which may precede its fence
         finally:
             standby.kill()
+
+
+def test_a_promotion_without_a_record_is_fenced_on_contact_once_it_is_given_up(repository):
+    with Cluster(1, flags=["--backup-repository", repository]) as cluster, \
+            standbys_of(cluster.peer_urls, repository) as group:
+        [node], [promoted] = cluster.nodes, group.nodes
+        cut = gate(promoted, repository)
+        wait_archived(cluster.start())
+        group.start()
+        node.stop()
+        cut.touch()
+        holdfastctl(promoted.endpoint, "standby", "promote", "--force", "--without-archive")
+        holdfastctl(promoted.endpoint, "put", "key", "given up")
+        node.start().wait_for("this cluster is fenced")
+        promoted.kill()
+        holdfastctl(node.endpoint, "unfence", "--supersede-timeline", "2")
+        promoted.start().wait_for("this cluster is fenced")
+        assert accepts_writes(node.endpoint) and not accepts_writes(promoted.endpoint)
