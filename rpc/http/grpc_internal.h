@@ -115,6 +115,7 @@ struct grpc_server {
     struct list waiting_lanes;      /* struct http2_lane with waiting calls, in round-robin order */
     struct timer memory_timer;      /* set while there are any */
     struct grpc_call *oversized;    /* the waiting call that large responses yield to, or NULL */
+    uint64_t streams_yield_until_ms; /* a paused stream was evicted shortly before */
     uint64_t deadlines_end_us; /* end of this turn's slice for expiring calls; 0: not started */
 
     bool closing;

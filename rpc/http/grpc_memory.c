@@ -14,12 +14,13 @@
 #include "rpc/http/http2_internal.h"
 
 /* The parts of an idle principal's share that must be available for a response. */
-constexpr uint64_t BUSY_PARTS = 4; /* if it is large, and its connection holds much already */
+constexpr uint64_t BUSY_PARTS = 4; /* if it is large, and must yield to others */
 constexpr uint64_t LARGE_PARTS = 8;
 constexpr uint64_t SMALL_PARTS = 16;
 constexpr uint64_t SPARE_PARTS = 64; /* in addition to the response, if that is more */
 
 constexpr uint64_t CHECK_MS = 250;
+constexpr uint64_t STREAMS_YIELD_MS = 2 * (uint64_t)GRPC_PAUSED_MS;
 
 /* ---- admission ---- */
 
@@ -53,6 +54,16 @@ static uint64_t oversized_bytes(const struct grpc_call *call)
     return is_ahead && lane_has_space(first) ? first->wait.bytes : 0;
 }
 
+/* One event may wait for hundreds of paused clients, each of which keeps its memory until it is
+ * evicted. Once a stream has been, the others leave some for the reads, which have deadlines. */
+static bool must_yield(const struct grpc_call *call)
+{
+    const struct grpc_server *server = call->server;
+    return grpc_call_holds_much(call) ||
+           (call->stream.lane == HTTP2_LANE_STREAMS &&
+            io_now_ms(server->options.io) < server->streams_yield_until_ms);
+}
+
 /* Returns by how much the call's budget falls short of admitting the response. */
 static uint64_t missing_bytes(const struct grpc_call *call, uint64_t bytes)
 {
@@ -63,7 +74,7 @@ static uint64_t missing_bytes(const struct grpc_call *call, uint64_t bytes)
         share /= 4;
     /* The rest of a message goes first, since it holds a pin and has cost work already. */
     uint64_t parts = bytes <= HTTP2_SMALL_BYTES || call->stream.missing_bytes > 0 ? SMALL_PARTS
-                     : grpc_call_holds_much(call)                                 ? BUSY_PARTS
+                     : must_yield(call)                                           ? BUSY_PARTS
                                                                                   : LARGE_PARTS;
     /* What one principal must leave free has to suffice for another that holds little. */
     uint64_t held = account->principal->held[BUDGET_RESPONSE_BYTES];
@@ -212,9 +223,16 @@ static uint64_t shortfall(struct grpc_server *server)
     return missing_max + wanted;
 }
 
+static void streams_yield(struct grpc_server *server)
+{
+    server->streams_yield_until_ms = io_now_ms(server->options.io) + STREAMS_YIELD_MS;
+}
+
 static void evict(struct grpc_call *call)
 {
     call->server->counters.responses_evicted++;
+    if (call->stream.lane == HTTP2_LANE_STREAMS)
+        streams_yield(call->server);
     if (!call->stream.finished)
         grpc_call_cancel(call);
     http2_stream_evict(&call->stream);
@@ -243,6 +261,19 @@ static uint64_t conn_reclaim(struct grpc_server *server, struct conn *c, uint64_
     return freed;
 }
 
+/* An HTTP/1.1 response can end only with its connection. Its status has been sent, so the client
+ * knows if a write has taken effect. Returns how many bytes are freed. */
+static uint64_t http1_reclaim(struct grpc_server *server, struct conn *c)
+{
+    uint64_t held = conn_account(c)->held[BUDGET_RESPONSE_BYTES];
+    if (!c->sending || conn_now_ms(c) - c->sending_ms < GRPC_PAUSED_MS)
+        return 0;
+    server->counters.responses_evicted++;
+    streams_yield(server);
+    conn_fail(c, CONN_END_STALLED);
+    return held;
+}
+
 /* Visits the connections that hold at least a quarter of `held_max`, and no more than that. */
 static uint64_t band_reclaim(struct grpc_server *server, uint64_t held_max, uint64_t wanted)
 {
@@ -252,9 +283,9 @@ static uint64_t band_reclaim(struct grpc_server *server, uint64_t held_max, uint
         struct conn *c = LIST_ENTRY(at, struct conn, link);
         at = at->next;
         uint64_t held = conn_account(c)->held[BUDGET_RESPONSE_BYTES];
-        if (held > held_max / 4 && held <= held_max && c->state == CONN_OPEN && c->session &&
-            c->protocol == CONN_HTTP2)
-            freed += conn_reclaim(server, c, wanted - freed);
+        if (held > held_max / 4 && held <= held_max && c->state == CONN_OPEN && c->session)
+            freed += c->protocol == CONN_HTTP2 ? conn_reclaim(server, c, wanted - freed)
+                                               : http1_reclaim(server, c);
     }
     return freed;
 }

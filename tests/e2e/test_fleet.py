@@ -10,6 +10,7 @@ import dataclasses
 import os
 import random
 import shutil
+import socket
 import time
 
 import grpc
@@ -289,3 +290,18 @@ def test_a_small_member_has_calls_for_a_large_fleet():
             connection.call(10, fields("Watch/Watch"))
             connection.call(10, fields("Lease/LeaseKeepAlive"))
         assert metric(connections.node, "holdfast_calls_open") == 2 * 3200
+
+
+def test_a_paused_json_client_yields_its_memory():
+    with Cluster(1, ["--sizing-memory-bytes", str(512 * MB)]) as cluster:
+        node = cluster.start().nodes[0]
+        with grpc.insecure_channel(node.endpoint) as channel, \
+                socket.create_connection(("127.0.0.1", node.client_port)) as paused:
+            kv = pb.KVStub(channel)
+            for i in range(25):
+                kv.Put(Put(key=b"a%d" % i, value=bytes(1_000_000)), **CALL)
+            body = b'{"key": "YQ==", "range_end": "Yg=="}'
+            paused.sendall(b"POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+            assert paused.recv(12) == b"HTTP/1.1 200"
+            assert kv.Range(Range(key=b"a0"), **CALL).count == 1
+        assert metric(node, "holdfast_responses_evicted_total") == 1

@@ -13,14 +13,14 @@ constexpr uint32_t LANE_BYTES = 1 << 20;
 constexpr uint32_t LARGE_BYTES = 300'000;
 constexpr uint32_t SMALL_BYTES = 20'000;
 constexpr uint32_t REQUESTS_BYTES = 1 << 20;
-constexpr uint32_t UPLOAD_BYTES = 50'000;
+constexpr uint32_t UPLOAD_BYTES = 40'000;
 constexpr uint32_t STALL_MS = 30'000;
 constexpr uint32_t WIDE = 1 << 30;
 constexpr size_t CALLS_MAX = 64; /* per client */
 constexpr size_t CROWD = 12;     /* clients that fill the memory between them */
 
 /* The last letter of a method's path. */
-enum kind : char { DOWNLOAD = 'D', READ = 'R', STREAM = 'S', WRITE = 'W' };
+enum kind : char { DOWNLOAD = 'D', EVENTS = 'E', READ = 'R', STREAM = 'S', WRITE = 'W' };
 
 struct reply {
     size_t bytes;
@@ -40,6 +40,7 @@ static struct grpc_server *server;
 static const struct grpc_counters *counters;
 static struct client clients[FAKE_NET_STREAMS];
 static size_t client_count;
+static size_t decoded_bytes; /* of every request */
 
 /* ---- the server: a request is the size of its response ---- */
 
@@ -56,7 +57,8 @@ static void respond(void *owner, struct grpc_call *call)
 
 static void on_write(void *, struct grpc_call *call, struct slice message)
 {
-    uint32_t *size = arena_alloc(grpc_call_arena(call), sizeof *size);
+    uint32_t *size = arena_alloc(grpc_call_arena(call), sizeof *size + decoded_bytes);
+    cr_assert_not_null(size);
     *size = get_be32(message.data);
     respond(size, call);
 }
@@ -77,6 +79,17 @@ static void on_download(void *owner, struct grpc_call *call, struct slice messag
 {
     grpc_call_allow_stall(call);
     on_stream(owner, call, message);
+}
+
+/* Sends six messages, so that the buffer has space for the last, and leaves the stream open. */
+static void on_events(void *, struct grpc_call *call, struct slice message)
+{
+    size_t size = get_be32(message.data);
+    grpc_call_set_streaming(call);
+    for (int i = 0; i < 6; i++) {
+        cr_assert_not(grpc_call_await_memory(call, size, GRPC_UNPACED, respond, nullptr));
+        memset(grpc_call_send(call, size), 0, size);
+    }
 }
 
 /* ---- the clients ---- */
@@ -227,9 +240,8 @@ static void crowd_open(enum kind kind)
 static void setup(void)
 {
     static const struct grpc_method methods[] = {
-        { .path = "/t/D", .on_message = on_download },
-        { .path = "/t/R", .on_message = on_read },
-        { .path = "/t/S", .on_message = on_stream },
+        { .path = "/t/D", .on_message = on_download }, { .path = "/t/E", .on_message = on_events },
+        { .path = "/t/R", .on_message = on_read },     { .path = "/t/S", .on_message = on_stream },
         { .path = "/t/W", .on_message = on_write },
     };
     fake_net_init(&net);
@@ -323,6 +335,32 @@ Test(grpc_memory, the_largest_paused_stream_yields_to_a_waiting_response)
     cr_assert_eq(large->reset_code, NGHTTP2_REFUSED_STREAM);
     cr_assert_not(large->has_ended);
     cr_assert_eq(small->reset_code, 0);
+}
+
+Test(grpc_memory, an_idle_stream_holds_no_memory)
+{
+    struct client *c = client_open();
+    const struct reply *events = call(c, EVENTS, SMALL_BYTES);
+    window_set(c, WIDE);
+    turns(100);
+    cr_assert_eq(events->bytes, 6 * (size_t)(GRPC_PREFIX_BYTES + SMALL_BYTES));
+    cr_assert_eq(grpc_server_usage(server).response_bytes, 0);
+}
+
+Test(grpc_memory, reads_do_not_wait_for_each_paused_stream_in_turn)
+{
+    for (size_t i = 0; i < CROWD; i++) {
+        struct client *paused = client_open();
+        for (int k = 0; k < 8; k++)
+            call(paused, STREAM, LARGE_BYTES);
+    }
+    struct client *c = client_open();
+    advance(GRPC_PAUSED_MS + 500);
+    for (int i = 0; i < 3; i++) {
+        cr_assert_not(list_is_empty(&server->waiting_lanes));
+        cr_assert(is_served(c, READ, LARGE_BYTES));
+        advance(GRPC_PAUSED_MS);
+    }
 }
 
 /* nghttp2 has prepared the stream's next frame by then. */
@@ -448,6 +486,15 @@ Test(grpc_memory, a_small_request_needs_no_memory_even_in_fragments)
     struct client *c = client_open();
     requests_limit(0);
     cr_assert(upload_end(c, upload_begin(c, 1000), 1000));
+}
+
+Test(grpc_memory, a_reservation_covers_a_transaction_of_short_operations)
+{
+    struct client *c = client_open();
+    size_t id = upload_begin(c, 3000);
+    decoded_bytes = 40'000;
+    requests_limit(0);
+    cr_assert(upload_end(c, id, 3000));
 }
 
 Test(grpc_memory, a_request_overtakes_no_larger_one)
