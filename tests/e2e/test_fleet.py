@@ -87,6 +87,8 @@ class Fleet:
     def note(self, what, error, began):
         """Lock reports the failure of a nested call as UNKNOWN."""
         code = error.code().name
+        if error.details() == "Internal error from Core":  # grpc.aio's own status, if a stream ends during a write
+            code = "UNAVAILABLE"
         if error.details().startswith("there is no connection available"):  # etcd's Go client tries its next endpoint
             return
         if began >= self.restarting_until or code not in ("UNAVAILABLE", "UNKNOWN"):
