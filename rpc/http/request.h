@@ -126,7 +126,7 @@ struct slice http_header(const struct http_request *h, const char *name);
 void http_handle(struct http_request *h, const struct http_handler *handler, void *data);
 
 /* Stops or resumes receiving the body. Over HTTP/2, up to HTTP2_INITIAL_WINDOW_BYTES of it are
- * still delivered. HTTP_STALL_MS continues to apply. */
+ * still delivered. HTTP_STALL_MS starts again when it resumes. */
 void http_set_paused(struct http_request *h, bool is_paused);
 
 /* Returns whether the client requests a WebSocket upgrade. */
