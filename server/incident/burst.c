@@ -9,6 +9,7 @@
 enum {
     WAYS = 4,
     PEERS_MAX = 16,
+    RUN_GAP_MS_MAX = 250,
     QUIET_MS_MIN = 3000,
     QUIET_MS_MAX = 60000,
     REPEAT_MS = 15000,       /* runs that follow each other this closely are one incident */
@@ -125,6 +126,14 @@ static struct incident *partner_find(struct bursts *b, const struct incident *of
     return NULL;
 }
 
+static void revisions_span(struct extent *e, int64_t first_revision, int64_t last_revision)
+{
+    if (first_revision < e->first_revision)
+        e->first_revision = first_revision;
+    if (last_revision > e->last_revision)
+        e->last_revision = last_revision;
+}
+
 /* Returns the joined incident, which keeps the lower ID. */
 static struct incident *join(struct incidents *list, struct incident *x, struct incident *y)
 {
@@ -134,10 +143,7 @@ static struct incident *join(struct incidents *list, struct incident *x, struct 
     if (elapsed(min_u64(e->last_ms, o->last_ms), max_u64(e->first_ms, o->first_ms)) > QUIET_MS_MIN)
         kept->flags |= INCIDENT_REPEATED;
     e->prefix_bytes = (uint8_t)directory_common(extent_prefix(e), extent_prefix(o)).size;
-    if (o->first_revision < e->first_revision)
-        e->first_revision = o->first_revision;
-    if (o->last_revision > e->last_revision)
-        e->last_revision = o->last_revision;
+    revisions_span(e, o->first_revision, o->last_revision);
     e->first_ms = min_u64(e->first_ms, o->first_ms);
     e->last_ms = max_u64(e->last_ms, o->last_ms);
     for (size_t n = 0; n < INCIDENT_COUNTS; n++)
@@ -163,10 +169,31 @@ static void other_kind_include(const struct bursts *b, const struct stream *of, 
             elapsed(e->last_ms, t->last_ms) > QUIET_MS_MIN || strcmp(s->place.user, e->user) != 0 ||
             !slice_equal(extent_prefix(&s->place), extent_prefix(e)))
             continue;
-        if (t->first_revision < e->first_revision)
-            e->first_revision = t->first_revision;
-        if (t->last_revision > e->last_revision)
-            e->last_revision = t->last_revision;
+        revisions_span(e, t->first_revision, t->last_revision);
+    }
+}
+
+/* A job that goes key by key may reach the leased ones first or last. A run that lasts much longer
+ * than the job is other traffic. */
+static void leased_include(const struct bursts *b, const struct stream *of, struct extent *e)
+{
+    uint64_t first_ms = e->first_ms, last_ms = e->last_ms;
+    for (bool has_grown = e->first_revision < e->last_revision; has_grown;) {
+        has_grown = false;
+        for (const struct leased_run *r = b->runs; r < b->runs + BURST_RUNS; r++) {
+            const struct extent *run = &r->extent;
+            if (r->deletes != of->deletes || elapsed(run->last_ms, first_ms) > RUN_GAP_MS_MAX ||
+                elapsed(last_ms, run->first_ms) > RUN_GAP_MS_MAX ||
+                elapsed(run->first_ms, e->first_ms) > QUIET_MS_MIN ||
+                elapsed(e->last_ms, run->last_ms) > QUIET_MS_MIN || run->first_revision == 0 ||
+                strcmp(run->user, e->user) != 0 ||
+                !slice_has_prefix(extent_prefix(run), extent_prefix(e)))
+                continue;
+            has_grown |= run->first_ms < first_ms || run->last_ms > last_ms;
+            first_ms = min_u64(first_ms, run->first_ms);
+            last_ms = max_u64(last_ms, run->last_ms);
+            revisions_span(e, run->first_revision, run->last_revision);
+        }
     }
 }
 
@@ -174,8 +201,10 @@ static void stream_end(struct bursts *b, struct stream *s)
 {
     uint64_t last_id = b->list.last_id;
     struct incident *i = record(b, s, tally_shown(s)), *partner;
-    if (i)
+    if (i) {
         other_kind_include(b, s, &i->extent);
+        leased_include(b, s, &i->extent);
+    }
     s->role = STREAM_FREE;
     b->live--;
     while (i && (partner = partner_find(b, i))) {
@@ -375,6 +404,23 @@ void bursts_add(struct bursts *b, const struct incident *request, const struct v
         if (s->role == STREAM_MAJOR || at.size == 0)
             return;
     }
+}
+
+void bursts_add_leased(struct bursts *b, const struct extent *request, struct slice directory,
+                       bool deletes)
+{
+    uint64_t hash = checksum(directory, checksum(slice_of_text(request->user), deletes));
+    uint16_t *latest = &b->latest_runs[hash % BURST_RUNS];
+    struct leased_run *r = &b->runs[*latest];
+    if (r->hash != hash || elapsed(r->extent.last_ms, request->first_ms) > RUN_GAP_MS_MAX) {
+        *latest = (uint16_t)(b->run_count++ % BURST_RUNS);
+        r = &b->runs[*latest];
+        *r = (struct leased_run){ .hash = hash, .deletes = deletes, .extent = *request };
+        slice_copy(r->extent.prefix, directory);
+        r->extent.prefix_bytes = (uint8_t)directory.size;
+    }
+    r->extent.last_revision = request->last_revision;
+    r->extent.last_ms = request->last_ms;
 }
 
 void bursts_init(struct bursts *b, const struct incidents *list)

@@ -10,7 +10,7 @@
  * Owner:    the detector.
  * Thread:   one at a time.
  * Bounds:   BURST_STREAMS streams. A new one replaces a small one, whose changes still count
- *           towards the directories above it. Nothing here fails. */
+ *           towards the directories above it. The last BURST_RUNS runs. Nothing here fails. */
 #ifndef SERVER_INCIDENT_BURST_H
 #define SERVER_INCIDENT_BURST_H
 
@@ -19,6 +19,7 @@
 enum {
     BURST_KEYS_MIN = 20,
     BURST_STREAMS = 2048,
+    BURST_RUNS = 512,
     BURST_SEEN_BITS = 1024,
     BURST_LOSSES_MS = 3600 * 1000, /* an incident's losses happen this soon after it begins */
 };
@@ -70,11 +71,21 @@ struct stream {
     uint64_t tail_counts[INCIDENT_COUNTS]; /* repeated changes, unless the burst ends at `head` */
 };
 
+/* Changes to leased keys that one user made in one directory without a pause. */
+struct leased_run {
+    uint64_t hash;
+    bool deletes;
+    struct extent extent;
+};
+
 struct bursts {
     struct incidents list; /* the draft */
     uint32_t live;         /* streams */
     struct stream streams[BURST_STREAMS];
     struct stream *ended[BURST_STREAMS];
+    struct leased_run runs[BURST_RUNS]; /* a ring */
+    uint64_t run_count;
+    uint16_t latest_runs[BURST_RUNS]; /* indexes into `runs`, by hash */
 };
 
 /* `b` must be zeroed. Continues the incidents that are ongoing. */
@@ -82,6 +93,11 @@ void bursts_init(struct bursts *b, const struct incidents *list);
 
 /* Adds one revision, in order. */
 void bursts_add(struct bursts *b, const struct incident *request, const struct victims *victims);
+
+/* Adds a change to a leased key, with the user, time and revision of `request`. It never counts,
+ * but an incident spans it if its job seems to have begun or ended there. */
+void bursts_add_leased(struct bursts *b, const struct extent *request, struct slice directory,
+                       bool deletes);
 
 /* Brings the list up to date, given that all requests until then have been added. */
 void bursts_settle(struct bursts *b, uint64_t wall_ms);

@@ -256,8 +256,10 @@ static void change_add(struct detector *d, struct kv_record *change)
     }
     struct slice directory = directory_of(change->key);
     const struct sampler *s = sample(d, change, directory);
-    if (!s->counts)
+    if (!s->counts) {
+        bursts_add_leased(&d->bursts, e, directory, change->tombstone);
         return;
+    }
     if (counts[INCIDENT_KEYS]++ == 0) {
         slice_copy(e->prefix, directory);
         d->victims.hash = checksum(change->key, 0);

@@ -277,6 +277,20 @@ Test(incident, it_spans_a_few_deletions_just_before_or_after_its_overwrites)
     expect_listed("app/rows/", 185, 0);
 }
 
+Test(incident, it_spans_the_leased_keys_that_a_job_reaches_first_or_last)
+{
+    for (uint32_t n = 0; n < 300; n++)
+        if (n < 10 || n >= 110)
+            key_write("app/rows/#", n, JSON, LEASE);
+    advance(2 * MINUTE_MS);
+    sweep("app/rows/#", 0, 299, GONE, 1);
+    int64_t last = world.last;
+    advance(1000);
+    key_write("app/rows/#", 299, GONE, 0);
+    /* The count is an estimate: a sample stands for the next 30 keys. */
+    cr_assert_eq(expect_listed("app/rows/", 100, 30)->extent.last_revision, last);
+}
+
 Test(incident, a_job_in_batches_or_in_many_directories_is_one_incident)
 {
     fill("users/#/profile", 300);
