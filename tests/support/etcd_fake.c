@@ -464,6 +464,7 @@ static const struct grpc_method methods[] = {
     { "/etcdserverpb.KV/Put", false, on_put, NULL },
     { "/etcdserverpb.KV/Range", false, on_range, NULL },
     { "/etcdserverpb.KV/Txn", false, on_txn, NULL },
+    { "/holdfastpb.Operations/Repair", false, on_txn, NULL }, /* the workload sends some */
 };
 
 /* ---- test interface ---- */
