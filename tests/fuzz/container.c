@@ -65,7 +65,7 @@ static void run(struct slice input)
         free(header);
     IGNORE(container_authenticate(file) != CONTAINER_OK, "any");
     const struct container_source source = { file.size, read_from, &file };
-    const struct container_keys keys = { &identity, 1, NULL, 0 };
+    const struct container_keys keys = { &identity, 1, NULL, 0, 0 };
     struct container_reader *reader;
     if (container_reader_open(&reader, &source, &keys) != CONTAINER_OK)
         return;
