@@ -269,8 +269,10 @@ static void verifications_describe(const struct archive *a, uint64_t now_ms,
                                    struct archive_status *status)
 {
     if (a->ship.step == SHIP_RUN && a->is_damage_current && a->verified_ms > 0 &&
-        now_ms > a->verified_ms)
+        now_ms > a->verified_ms) {
         status->verification_age_ms = now_ms - a->verified_ms;
+        status->lacks_verification = a->lacks_verification;
+    }
     if (a->damage.latest.depth != DEPTH_NONE)
         status->failed_verification_age_ms = age_ms(a->damage.latest.found_ms, now_ms);
     if (a->damage.count > 0)

@@ -62,6 +62,7 @@ struct archive_status {
     uint64_t seen_ms;                    /* leader only: restorable_ms according to its last scan */
     uint64_t base_age_ms;                /* of the newest base backup; 0: none */
     uint64_t verification_age_ms;        /* leader only: since the last verification */
+    bool lacks_verification;             /* there is none, so that is the age of the timeline */
     uint64_t failed_verification_age_ms; /* leader only: of the latest state (damage.h); 0: none */
     uint64_t damage_age_ms; /* leader only: of damage anywhere in the history; 0: none */
     uint64_t restore_ms;    /* leader only: the duration of the last drill; 0: unknown */

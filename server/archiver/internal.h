@@ -73,7 +73,8 @@ struct scan_result {
     bool has_base;        /* a base backup at least as recent as the slot's */
     struct base base;     /* the newest base backup; pos.index 0: none */
     uint64_t due_ms;      /* meta_prune_due_ms; 0: this scan did not look */
-    uint64_t verified_ms; /* time of the last verification, or the timeline's start */
+    bool lacks_verification;
+    uint64_t verified_ms; /* time of the last verification, or else the timeline's start */
     struct drill_record drill;
     bool has_damage_record; /* it could be read, or there is none */
     struct damage_record damage;
@@ -152,6 +153,7 @@ struct archive {
     uint64_t slot_held_ms; /* the slot is not updated before this; 0: no switchover has begun */
     uint64_t opened_ms;          /* wall clock */
     uint64_t verified_ms;        /* time of the last verification, or the timeline's start */
+    bool lacks_verification;     /* it is the latter */
     struct damage_record damage; /* as last read */
     bool is_damage_current;      /* by the last scan */
     uint64_t prune_due_ms;       /* see meta_prune_due_ms */

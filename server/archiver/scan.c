@@ -133,15 +133,6 @@ static bool inherited_gap_find(struct repository_job *job, const struct timeline
     return true;
 }
 
-/* Other machines write verification records, so an unreadable one must not stop archiving. */
-static uint64_t verification_time_find(struct repository *r, const struct timeline_record *timeline)
-{
-    uint64_t ms = 0;
-    return verification_find(r, &timeline->id, &ms) == REPOSITORY_OK && ms != 0
-               ? ms
-               : timeline->began_ms;
-}
-
 /* Only a new verification record can be that of a new drill. */
 static struct drill_record drill_find(struct repository *r, const struct timeline_id *id,
                                       const struct scan_target *expected, uint64_t verified_ms)
@@ -154,11 +145,15 @@ static struct drill_record drill_find(struct repository *r, const struct timelin
     return is_found ? d : (struct drill_record){ 0 };
 }
 
+/* Other machines write verification records, so an unreadable one must not stop archiving. */
 static void verifications_find(struct repository *r, const struct timeline_record *timeline,
                                const struct scan_target *expected, struct scan_result *found)
 {
-    found->verified_ms = verification_time_find(r, timeline);
-    if (found->verified_ms != timeline->began_ms)
+    uint64_t ms = 0;
+    found->lacks_verification =
+        verification_find(r, &timeline->id, &ms) != REPOSITORY_OK || ms == 0;
+    found->verified_ms = found->lacks_verification ? timeline->began_ms : ms;
+    if (!found->lacks_verification)
         found->drill = drill_find(r, &timeline->id, expected, found->verified_ms);
     found->has_damage_record =
         damage_load(r, timeline->id.cluster_id, &found->damage) == REPOSITORY_OK;

@@ -158,6 +158,7 @@ static void on_scanned(struct repository_job *job, bool ok)
     s->slot_index = slot->index;
     s->ahead_index = s->found.ahead.first_index;
     a->verified_ms = s->expected.verified_ms = s->found.verified_ms;
+    a->lacks_verification = s->found.lacks_verification;
     s->expected.drill = s->found.drill;
     damage_adopt(a);
     if (s->found.due_ms > 0 || s->expected.scan_count == 0)

@@ -164,8 +164,10 @@ static void on_stored(struct archive *a)
     u->has_yielded = false;
     a->counters.bases++;
     a->counters.base_bytes += u->writer.base.file_bytes;
-    if (u->verified_ms > 0)
+    if (u->verified_ms > 0) {
         a->verified_ms = u->verified_ms;
+        a->lacks_verification = false;
+    }
     LOG_INFOF("base backup complete", log_number("revision", (uint64_t)u->writer.base.revision),
               log_number("rows", u->writer.base.row_count),
               log_number("bytes", u->writer.base.file_bytes));

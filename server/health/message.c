@@ -21,6 +21,21 @@ static Holdfastpb__Verdict *verdict_add(struct verdicts *all, const char *subjec
     return v;
 }
 
+/* Adds either the findings that have a section in the runbook, or the others. Returns how many. */
+static size_t findings_add(struct verdicts *all, const struct health *h, bool are_alerts)
+{
+    size_t before = all->count;
+    for (enum health_status status = HEALTH_STATUSES; status-- > HEALTH_OK;) {
+        for (size_t i = 0; i < h->finding_count; i++) {
+            const struct health_finding *f = &h->findings[i];
+            if (f->status == status && (f->alert[0] != '\0') == are_alerts)
+                verdict_add(all, are_alerts ? f->alert : f->check, status, f->message)->fix =
+                    (char *)(uintptr_t)f->fix;
+        }
+    }
+    return all->count - before;
+}
+
 static bool recoveries_add(const struct health *h, struct arena *a, Holdfastpb__Assessment *to)
 {
     Holdfastpb__Recovery *items = arena_alloc(a, HEALTH_DISASTERS * sizeof *items);
@@ -70,14 +85,8 @@ Holdfastpb__Assessment *health_message(const struct health *h, struct arena *a)
     for (const struct health_standby *s = h->standbys; s < h->standbys + h->standby_count; s++)
         verdict_add(&all, s->address, s->status, s->text);
     to->alerts = all.pointers + all.count;
-    for (enum health_status status = HEALTH_FAILED; status > HEALTH_OK; status--) {
-        for (const struct health_finding *f = h->findings; f < h->findings + h->finding_count;
-             f++) {
-            if (f->status != status || f->alert[0] == '\0')
-                continue;
-            verdict_add(&all, f->alert, status, f->message)->fix = (char *)(uintptr_t)f->fix;
-            to->n_alerts++;
-        }
-    }
+    to->n_alerts = findings_add(&all, h, true);
+    to->findings = all.pointers + all.count;
+    to->n_findings = findings_add(&all, h, false);
     return recoveries_add(h, a, to) ? to : NULL;
 }

@@ -48,13 +48,20 @@ static void loss_judge(const struct health *h, const struct health_loss *worst,
 
 static void member_judge(const struct health *h, struct health_recovery *r)
 {
-    answer(r, HEALTH_UNKNOWN, "the members are unknown");
+    const struct health_loss *worst = nullptr, *fatal_host = nullptr;
     for (const struct health_loss *l = h->losses; l < h->losses + h->loss_count; l++) {
-        if (l->is_single && l->status == h->tolerance) {
-            loss_judge(h, l, r);
-            return;
-        }
+        if (!worst && l->is_single && l->status == h->tolerance)
+            worst = l;
+        if (l->kind == HEALTH_LOSS_HOST && l->status == HEALTH_FAILED)
+            fatal_host = l;
     }
+    if (worst)
+        loss_judge(h, worst, r);
+    else
+        answer(r, HEALTH_UNKNOWN, "the members are unknown");
+    if (r->status == HEALTH_OK && fatal_host) /* of a cluster on the loopback interface */
+        answer(r, HEALTH_OK, "the other voters continue, but losing host %s loses quorum",
+               fatal_host->domain);
 }
 
 static void zone_judge(const struct health *h, struct health_recovery *r)

@@ -363,7 +363,7 @@ static const struct metric metrics[] = {
     { "holdfast_archive_base_age_seconds", AGE, AT(archive_base_age_us),
       "Age of the newest base backup in the repository; 0 if there is none." },
     { "holdfast_archive_verification_age_seconds", AGE, AT(archive_verification_age_us),
-      "On the leader: time since the backup was last verified successfully." },
+      "On the leader: time since the last successful verification, or else the timeline's start." },
     { "holdfast_archive_failed_verification_age_seconds", AGE,
       AT(archive_failed_verification_age_us),
       "On the leader: time since the latest state failed verification; 0 once it has passed." },

@@ -141,6 +141,7 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     to->backup->behind_ms = status.behind_ms;
     to->backup->base_age_ms = status.base_age_ms;
     to->backup->verification_age_ms = status.verification_age_ms;
+    to->backup->lacks_verification = status.lacks_verification;
     to->backup->failed_verification_age_ms = status.failed_verification_age_ms;
     to->backup->restore_ms = status.restore_ms;
     to->backup->drill_age_ms = status.drill_age_ms;
