@@ -92,7 +92,7 @@ static enum repository_err walk_run(struct repository *r, const char *dir, const
         char prefix[REPOSITORY_NAME_BYTES_MAX];
         snprintf(prefix, sizeof prefix, "%s%.*s", dir, (int)w.range.prefix_bytes,
                  series_key(w.range.first).text);
-        enum repository_err err = repository_list_with_removed(r, prefix, "", on_name, &w);
+        enum repository_err err = repository_list_with_removed(r, prefix, 0, on_name, &w);
         if (err != REPOSITORY_OK || w.state == WALK_STOPPED ||
             (w.state == WALK_LISTING && w.range.first == 0))
             return err;

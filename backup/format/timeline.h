@@ -48,6 +48,8 @@ struct timeline_record {
     struct epoch_set chain;
     char writer[TIMELINE_WRITER_BYTES];
     char writer_url[TIMELINE_WRITER_URL_BYTES];
+    /* In a cluster's first record: retention covers its ended timelines (prune_ended.h). */
+    bool expires_timelines;
     bool needs_keys; /* not stored: it is signed, and was read without keys */
 };
 

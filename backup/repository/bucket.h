@@ -155,7 +155,7 @@ struct bucket_listing {
     struct bucket_key prefix;
     struct bucket_key after; /* "": from the start. A service that cannot skip ignores it */
     bool lists_dirs;
-    const char *page_keys;                 /* the size of the next page, in decimal */
+    char page_keys[8];                     /* the size of the next page, in decimal */
     char next[BUCKET_QUERY_BYTES_MAX / 4]; /* the continuation token; "": none */
     /* Internal. */
     const struct bucket *bucket;

@@ -1,4 +1,5 @@
 /* Listings of a bucket, one page at a time. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "backup/repository/bucket.h"
@@ -8,10 +9,6 @@ enum {
     /* Pages may be short or empty, so the limit on objects alone would not end a listing. */
     PAGES_MAX = REPOSITORY_LIST_OBJECTS_MAX / 500,
 };
-
-/* Most listings stop after a few names, so the first page is short. */
-#define FIRST_PAGE_KEYS "200"
-#define PAGE_KEYS       "1000"
 
 /* Skips keys outside the repository. */
 void bucket_listing_add(struct bucket_listing *listing, const char *key, uint64_t bytes)
@@ -24,7 +21,7 @@ void bucket_listing_add(struct bucket_listing *listing, const char *key, uint64_
 }
 
 static enum repository_err page_visit(struct bucket *b, struct bucket_listing *listing,
-                                      uint8_t *page)
+                                      size_t number, uint8_t *page)
 {
     char query[BUCKET_QUERY_BYTES_MAX];
     struct buffer parameters = buffer_text(query, sizeof query);
@@ -32,12 +29,14 @@ static enum repository_err page_visit(struct bucket *b, struct bucket_listing *l
     const struct bucket_call call = {
         .method = "GET", .key = "", .query = query, .to = page, .capacity = PAGE_BYTES
     };
+    snprintf(listing->page_keys, sizeof listing->page_keys, "%zu",
+             listing->lists_dirs ? REPOSITORY_PAGE_NAMES_MAX
+                                 : repository_page_names(&b->base, number));
     b->service->page_query(listing, &parameters);
     if (parameters.has_overflowed)
         return FAIL(&b->why, REPOSITORY_E_IO, "the names are too long");
     enum repository_err err = bucket_call(b, &call, &response);
     listing->next[0] = '\0';
-    listing->page_keys = PAGE_KEYS;
     if (err == REPOSITORY_OK)
         return b->service->page_read(b, slice_of(page, response.size), listing);
     return err == REPOSITORY_E_ABSENT ? REPOSITORY_E_IO : err; /* it is the bucket that is absent */
@@ -50,7 +49,6 @@ static enum repository_err pages_visit(struct repository *repository, bool lists
     struct bucket *b = (struct bucket *)repository;
     struct bucket_listing listing = { .prefix = bucket_key_of(b, prefix),
                                       .lists_dirs = lists_dirs,
-                                      .page_keys = lists_dirs ? PAGE_KEYS : FIRST_PAGE_KEYS,
                                       .bucket = b,
                                       .visit = visit,
                                       .owner = owner };
@@ -62,7 +60,7 @@ static enum repository_err pages_visit(struct repository *repository, bool lists
     enum repository_err err;
     size_t pages = 0;
     do
-        err = pages++ < PAGES_MAX ? bucket_fail(b, page_visit(b, &listing, page), "list",
+        err = pages++ < PAGES_MAX ? bucket_fail(b, page_visit(b, &listing, pages - 1, page), "list",
                                                 prefix[0] != '\0' ? prefix : "the bucket")
                                   : repository_fail_long_list(repository, prefix);
     while (err == REPOSITORY_OK && !listing.is_stopped && listing.next[0] != '\0');

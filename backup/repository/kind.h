@@ -24,6 +24,7 @@ struct repository {
     bool has_refused_removal;
     bool was_cold;
     bool was_refused;
+    size_t wanted_names;         /* by the running listing; see repository_page_names */
     uint64_t rewound_ms;         /* the time of a view; 0: this is none */
     const atomic_bool *may_send; /* NULL: always; a kind reads it before it repeats a put */
 };
@@ -88,6 +89,10 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
 
 /* Likewise, for a listing that exceeds REPOSITORY_LIST_OBJECTS_MAX. */
 enum repository_err repository_fail_long_list(struct repository *repository, const char *prefix);
+
+/* Returns how many names the running listing should ask for in a page, counting pages from 0. */
+enum { REPOSITORY_PAGE_NAMES_MAX = 1000 };
+size_t repository_page_names(const struct repository *repository, size_t page);
 
 /* For long loops: counts as progress, and fails with REPOSITORY_E_CANCELLED after
  * repository_cancel. */

@@ -27,6 +27,9 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
     va_end(arguments);
     char *message = repository->error.message;
     escape_terminal_copy(message, sizeof repository->error.message, slice_of_text(message));
+    repository->error.cause = err == REPOSITORY_E_UNAVAILABLE ? CAUSE_TRANSIENT
+                              : err == REPOSITORY_E_COLD      ? CAUSE_COLD
+                                                              : CAUSE_OTHER;
     repository->had_outage |=
         err == REPOSITORY_E_UNAVAILABLE || err == REPOSITORY_E_IO || err == REPOSITORY_E_DENIED;
     return err;
@@ -120,6 +123,12 @@ const struct backup_keys *repository_keys(const struct repository *repository)
 const char *repository_error(const struct repository *repository)
 {
     return repository->error.message;
+}
+
+bool repository_explain(const struct repository *repository, struct error *error)
+{
+    *error = repository->error;
+    return false;
 }
 
 bool repository_had_outage(const struct repository *repository)
@@ -347,7 +356,8 @@ static enum repository_err unreadable_classify(struct repository *repository, co
 {
     struct lookup lookup = { .name = name };
     if (read_err == REPOSITORY_E_IO) {
-        enum repository_err err = repository_list(repository, name, "", on_lookup_name, &lookup);
+        enum repository_err err =
+            repository_list_first(repository, name, 1, on_lookup_name, &lookup);
         if (err != REPOSITORY_OK)
             return err;
         if (lookup.is_listed)
@@ -411,8 +421,17 @@ static bool on_unchecked_entry(void *owner, const struct repository_entry *entry
     return list->visit(list->owner, entry);
 }
 
+/* Most listings stop after a few names, so the pages start short. */
+size_t repository_page_names(const struct repository *repository, size_t page)
+{
+    size_t names = repository->wanted_names > 0 ? repository->wanted_names : 200;
+    for (; page > 0 && names < REPOSITORY_PAGE_NAMES_MAX; page--)
+        names *= 8;
+    return names < REPOSITORY_PAGE_NAMES_MAX ? names : REPOSITORY_PAGE_NAMES_MAX;
+}
+
 static enum repository_err list_checked(struct repository *repository, const char *prefix,
-                                        const char *after, bool with_removed,
+                                        const char *after, size_t wanted, bool with_removed,
                                         repository_visit_fn *visit, void *owner)
 {
     enum repository_err err = check(repository, "x");
@@ -423,7 +442,9 @@ static enum repository_err list_checked(struct repository *repository, const cha
                                "invalid object name prefix \"%.200s\"",
                                is_prefix(prefix) ? after : prefix);
     struct checked_list list = { prefix, after, with_removed, visit, .owner = owner };
+    repository->wanted_names = wanted;
     err = repository->kind->list(repository, prefix, after, on_unchecked_entry, &list);
+    repository->wanted_names = 0;
     if (list.count > REPOSITORY_LIST_OBJECTS_MAX)
         return repository_fail_long_list(repository, prefix);
     if (list.misplaced[0] != '\0')
@@ -437,7 +458,13 @@ static enum repository_err list_checked(struct repository *repository, const cha
 enum repository_err repository_list(struct repository *repository, const char *prefix,
                                     const char *after, repository_visit_fn *visit, void *owner)
 {
-    return list_checked(repository, prefix, after, false, visit, owner);
+    return list_checked(repository, prefix, after, 0, false, visit, owner);
+}
+
+enum repository_err repository_list_first(struct repository *repository, const char *prefix,
+                                          size_t wanted, repository_visit_fn *visit, void *owner)
+{
+    return list_checked(repository, prefix, "", wanted, false, visit, owner);
 }
 
 /* Derives directories from the names of their objects. */
@@ -538,10 +565,10 @@ bool repository_is_rewound(const struct repository *repository)
 }
 
 enum repository_err repository_list_with_removed(struct repository *repository, const char *prefix,
-                                                 const char *after, repository_visit_fn *visit,
+                                                 size_t wanted, repository_visit_fn *visit,
                                                  void *owner)
 {
-    return list_checked(repository, prefix, after, true, visit, owner);
+    return list_checked(repository, prefix, "", wanted, true, visit, owner);
 }
 
 enum repository_err repository_list_versions(struct repository *repository, const char *prefix,

@@ -78,6 +78,9 @@ const struct backup_keys *repository_keys(const struct repository *repository);
  */
 const char *repository_error(const struct repository *repository);
 
+/* Copies that message and its cause. Returns false. */
+bool repository_explain(const struct repository *repository, struct error *error);
+
 /* Whether any call has failed for a reason that may pass, such as a timeout or expired credentials,
  * as opposed to what the repository holds. */
 bool repository_had_outage(const struct repository *repository);
@@ -190,6 +193,13 @@ enum repository_err repository_list(struct repository *repository, const char *p
                                     const char *after, repository_visit_fn *visit, void *owner)
     MUST_USE;
 
+/* Likewise, for a visitor that expects to stop after `wanted` names, though it may go on. To fill a
+ * page, a versioned bucket has to pass every removed name on the way, so asking for more names than
+ * exist costs as much as all that ever did (A1). 0: a usual page. */
+enum repository_err repository_list_first(struct repository *repository, const char *prefix,
+                                          size_t wanted, repository_visit_fn *visit, void *owner)
+    MUST_USE;
+
 /* Visits the directories directly below `prefix`, which is "" or ends with a slash, in the same
  * order and under the same limit. Their names include the prefix and end with a slash; they may be
  * empty. After an error, the names that were
@@ -220,11 +230,11 @@ enum repository_err repository_lock_days(struct repository *repository, uint32_t
 enum repository_err repository_rewind(struct repository *repository, uint64_t wall_ms) MUST_USE;
 bool repository_is_rewound(const struct repository *repository);
 
-/* Like repository_list, but a view also visits the names that had been removed by its time. It has
- * to page through those, so a reader should stop once they show that it has gone far enough (A1).
- */
+/* Like repository_list_first, but a view also visits the names that had been removed by its time.
+ * It has to page through those, so a reader should stop once they show that it has gone far enough
+ * (A1). */
 enum repository_err repository_list_with_removed(struct repository *repository, const char *prefix,
-                                                 const char *after, repository_visit_fn *visit,
+                                                 size_t wanted, repository_visit_fn *visit,
                                                  void *owner) MUST_USE;
 
 /* Visits every version of the objects whose names start with `prefix`, by name and then newest

@@ -15,9 +15,8 @@
 #include "base/number.h"
 
 enum {
-    PAGE_ENTRIES = 1000,
-    FIRST_PAGE_ENTRIES = 200, /* most listings stop after a few names */
-    PAGE_BYTES = 8 << 20,     /* an intruder's keys may have 1 KiB of characters to escape */
+    PAGE_ENTRIES = REPOSITORY_PAGE_NAMES_MAX,
+    PAGE_BYTES = 8 << 20, /* an intruder's keys may have 1 KiB of characters to escape */
     PAGES_MAX = REPOSITORY_LIST_OBJECTS_MAX / 500,
     MARKER_BYTES = 4096, /* such a key, encoded, and what MinIO appends to it */
 };
@@ -213,7 +212,7 @@ static enum repository_err walk_run(struct walk *w)
         if (pages == PAGES_MAX)
             w->err = FAIL(&w->bucket->why, REPOSITORY_E_TOO_LARGE, "there are too many");
         else
-            w->err = page_fetch(w, page, pages == 0 ? FIRST_PAGE_ENTRIES : PAGE_ENTRIES);
+            w->err = page_fetch(w, page, (int)repository_page_names(&w->bucket->base, pages));
         for (size_t i = 0; w->err == REPOSITORY_OK && !w->is_stopped && i < page->count; i++)
             entry_pass(w, &page->entries[i]);
         if (w->err == REPOSITORY_OK && !page->is_truncated)

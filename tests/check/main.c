@@ -134,7 +134,7 @@ static bool check_text(const struct options *o, struct slice text, struct check_
 static enum exit_status check_and_report(const struct options *o, struct slice text)
 {
     static struct check_report report;
-    struct error error = { "out of memory" };
+    struct error error = { .message = "out of memory" };
     size_t count = 0;
     if (!check_text(o, text, &report, &count, &error)) {
         fprintf(stderr, "holdfast-check: %s: %s\n", o->file, error.message);

@@ -97,7 +97,7 @@ Test(s3_versions, a_view_lists_what_was_current)
 
 Test(s3_versions, the_versions_of_a_key_may_span_pages)
 {
-    static const struct http_step steps[] = {
+    struct http_step steps[] = {
         { { "key-marker=p%2F0&" }, PAGE(MORE("a", "3") VERSION("a", "3", "30", "3")) },
         { { "key-marker=p%2Fa&", "version-id-marker=3&" },
           PAGE(MORE("a", "2") VERSION("a", "2", "10", "2")) },
@@ -105,7 +105,12 @@ Test(s3_versions, the_versions_of_a_key_may_span_pages)
         { .expected = { 0 } },
     };
     begin(steps, true);
-    cr_assert_eq(repository_list_with_removed(repository, "", "0", on_entry, NULL), REPOSITORY_OK);
+    cr_assert_eq(repository_list(repository, "", "0", on_entry, NULL), REPOSITORY_OK);
+    cr_assert_str_eq(seen, "a=2 ");
+    end();
+    steps[0].expected[0] = "max-keys=2&";
+    begin(steps, true);
+    cr_assert_eq(repository_list_with_removed(repository, "", 2, on_entry, NULL), REPOSITORY_OK);
     cr_assert_str_eq(seen, "a=2 b@5 ");
     end();
 }
