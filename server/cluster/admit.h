@@ -32,6 +32,9 @@ struct node_group_contact {
 /* `position` is that of the standby in --initial-cluster. */
 const struct node_group_contact *node_group_contact(const struct node *node, uint32_t position);
 
+/* Sets what this standby tells its group (server/standby/group_streams.h). */
+void node_group_streaming_set(struct node *node, bool is_streaming);
+
 extern const struct node_module node_admit_module;
 
 #endif

@@ -70,6 +70,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
             standby_renew(api->options.standby);
         if (r->is_dry_run)
             standby_check_promotion(api->options.standby, r->instead_of);
+        if (r->polls_group)
+            standby_poll_group(api->options.standby);
         if (r->observes) {
             liveness = liveness_encode(standby_observe(api->options.standby));
             response.liveness = &liveness;
@@ -89,6 +91,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.member = (char *)(uintptr_t)status.member;
         response.members_error = (char *)(uintptr_t)status.members_error;
         response.refusal = (char *)(uintptr_t)status.refusal;
+        response.is_polling_group = status.is_polling_group;
+        response.streaming_standby = (char *)(uintptr_t)status.streaming_standby;
         response.is_checking = status.is_checking;
         response.check_error = (char *)(uintptr_t)status.check_error;
         response.check_heartbeat = status.check_heartbeat.number;

@@ -1,7 +1,7 @@
 /* internal.h: the state of the standby role. read.c follows the archive, succeed.c stores the
  * record of a promotion, and standby.c chooses the next step and reports status. One job runs at a
- * time, apart from those of the log receiver and readiness.c. A promotion may also leave behind
- * a job that hangs. */
+ * time, apart from those of the log receiver, readiness.c and group_streams.c. A promotion may also
+ * leave behind a job that hangs. */
 #ifndef SERVER_STANDBY_INTERNAL_H
 #define SERVER_STANDBY_INTERNAL_H
 
@@ -10,6 +10,7 @@
 #include "server/archiver/order.h"
 #include "server/archiver/successor.h"
 #include "server/standby/archive_cursor.h"
+#include "server/standby/group_streams.h"
 #include "server/standby/liveness.h"
 #include "server/standby/log_receiver.h"
 #include "server/standby/promotion.h"
@@ -89,6 +90,7 @@ struct standby {
     struct probe probe;
     struct silence silence;
     struct liveness liveness;
+    struct group_streams group_streams;
     struct repository_job job;
     uint64_t opened_ms;
     uint64_t at_end_ms;       /* when the archive was last read to its end; 0: not yet */

@@ -370,6 +370,8 @@ void standby_turn_end(struct standby *s, uint64_t now_ms)
     s->probe.timeline_in_doubt = s->doubt.sent.number;
     probe_turn_end(&s->probe);
     log_receiver_turn_end(&s->log_receiver, standby_may_follow_members(s), standby_is_fenced(s));
+    node_group_streaming_set(s->config->node, log_receiver_follows(&s->log_receiver));
+    group_streams_turn_end(&s->group_streams);
     readiness_turn_end(&s->readiness, now_ms);
     if (peer_join_turn(s, now_ms))
         return;
@@ -401,7 +403,7 @@ void standby_turn_end(struct standby *s, uint64_t now_ms)
 void standby_init(struct standby *s, const struct role_config *config)
 {
     s->config = config;
-    s->late_join.config = config;
+    s->late_join.config = s->group_streams.config = config;
     s->change = (struct role_change){ .config = config, .on_failure = on_role_change_failure };
     s->doubt.sent = node_record_of(config->node)->sent;
     s->needs_rescan = true;
@@ -433,7 +435,7 @@ void standby_stop(struct standby *s)
 bool standby_is_idle(const struct standby *s)
 {
     return !is_busy(s) && s->log_receiver.step != LOG_RECEIVER_UNPACKING &&
-           readiness_is_idle(&s->readiness);
+           readiness_is_idle(&s->readiness) && !s->group_streams.is_running;
 }
 
 void standby_done(struct standby *s)
@@ -451,6 +453,11 @@ void standby_check_promotion(struct standby *s, const char *instead_of)
     struct readiness *r = &s->readiness;
     r->request.is_waiting = true;
     snprintf(r->request.instead_of, sizeof r->request.instead_of, "%s", instead_of);
+}
+
+void standby_poll_group(struct standby *s)
+{
+    s->group_streams.is_due = true;
 }
 
 /* No user has a name that does not fit, so such a caller counts as anonymous. */
@@ -545,6 +552,8 @@ struct standby_status standby_status(const struct standby *s)
         .check_error = s->readiness.request.error.message,
         .check_heartbeat = s->readiness.request.heartbeat,
         .readiness = readiness_report(&s->readiness),
+        .is_polling_group = s->group_streams.is_due || s->group_streams.is_running,
+        .streaming_standby = s->group_streams.streaming ? s->group_streams.streaming : "",
     };
     readiness_judge(&s->readiness, &status.readiness_error);
     status.readiness.behind_ms = status.behind_ms;

@@ -38,11 +38,16 @@ struct standby_status {
     struct heartbeat check_heartbeat; /* the cluster's newest, according to that check */
     struct readiness_report readiness;
     const char *readiness_error; /* the details, if it cannot be promoted; otherwise "" */
+    bool is_polling_group;       /* standby_poll_group has no result yet */
+    const char *streaming_standby; /* the last result: its name; "": none */
 };
 struct standby_status standby_status(const struct standby *s);
 
 /* Starts a dry run of a promotion (readiness.h). standby_status reports the result. */
 void standby_check_promotion(struct standby *s, const char *instead_of);
+
+/* Starts looking for another standby of the group that a member streams to (group_streams.h). */
+void standby_poll_group(struct standby *s);
 
 /* Whether the standby has applied the log up to `fence`, where a switchover stopped writes, and
  * writes are still stopped. fence.term only serves to check that it is the same cluster (epoch.h).

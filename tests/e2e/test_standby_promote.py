@@ -124,8 +124,9 @@ def test_a_primary_that_serves_another_standby_is_alive(repository, flags):
         wait_until(lambda: "replicating from the member" in state(second), "the second standby does not stream")
         cut.touch()
         wait_until(lambda: "has not written to this repository" in state(first), "no silence")
-        refused = holdfastctl(group.endpoints, "standby", "promote", "--old-members-stopped", *flags, check=False)
-        assert refused.returncode == 1 and b"still serves the standby" in refused.stderr
+        for endpoints, sign in [(group.endpoints, f"at {old.peer_urls}"), (first.endpoint, second.name)]:
+            refused = holdfastctl(endpoints, "standby", "promote", "--old-members-stopped", *flags, check=False)
+            assert refused.returncode == 1 and f"still serves the standby {sign}".encode() in refused.stderr
 
 
 def test_a_promotion_warns_of_the_old_region(archived, standby):

@@ -3,13 +3,62 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/cluster/admit.h"
+#include "server/cluster/forming.h"
+#include "server/monitor/endpoints.h"
+#include "server/standby/standby.h"
 #include "tests/sim/operator/world.h"
 
 enum { LINE_BYTES = 256, DISARM_MS = 3000 };
 
+/* ---- signs of life ---- */
+
+/* Zero unless the host is a running standby. */
+static struct standby_status status_of(const struct world_host *h)
+{
+    const struct standby *s =
+        world_is_standby(h) ? daemon_monitor(h->host->daemon)->standby : nullptr;
+    return s ? standby_status(s) : (struct standby_status){};
+}
+
+/* Returns the other standbys of its group that `h` reaches, and that a member streams to. */
+static uint32_t streaming_peers_find(const struct world_host *h)
+{
+    uint32_t peers = 0;
+    const struct standby_status own = status_of(h);
+    /* A promotion that is in doubt, or a peer's, proceeds without this command. */
+    if (!own.member || own.is_promoted || own.timeline_in_doubt != 0)
+        return 0;
+    WORLD_EACH_AT (peer, h->world, h->site) {
+        const struct sim_host *host = peer->host;
+        const char *source = status_of(peer).member;
+        if (peer != h && source && source[0] != '\0' && !host->proc->is_paused &&
+            node_history(sim_host_node(peer->host)).id == node_history(sim_host_node(h->host)).id &&
+            !sim_net_link(&h->world->sim->net, h->host->index, host->index)->blocked)
+            peers |= 1U << host->index;
+    }
+    return peers;
+}
+
+/* The search for signs of life ends when the standby accepts the command's request. */
+static void streaming_peers_update(struct world_host *h)
+{
+    if (!status_of(h).is_promoted ||
+        node_promotion_request(sim_host_node(h->host))->first_term != 0)
+        h->streaming_peers &= streaming_peers_find(h);
+    else if (h->streaming_peers != 0)
+        sim_fail(h->world->sim, "`standby promote` ignored a member that serves another standby");
+}
+
+/* ---- commands ---- */
+
 static void advance(void *owner, uint64_t for_ms)
 {
-    world_advance(owner, for_ms);
+    struct world *w = owner;
+    world_advance(w, for_ms);
+    WORLD_EACH (h, w)
+        if (h->streaming_peers != 0)
+            streaming_peers_update(h);
 }
 
 static struct tool_result run(struct world *w, const char *name, const char *line,
@@ -63,6 +112,7 @@ struct tool_result command_promote(struct world_host *h, struct promote_flags fl
         oracle_permit(o, PERMIT_SUPERSEDE, h->host->index, archive_current(h->world).number);
     o->keeps_revisions |= flags.keeps_revisions;
     h->is_being_promoted = true;
+    h->streaming_peers = flags.forces ? 0 : streaming_peers_find(h);
     h->promoted_us = UINT64_MAX;
     struct tool_result r = run_at(h,
                                   flags.instead_of        ? "standby promote --instead-of"
@@ -70,6 +120,7 @@ struct tool_result command_promote(struct world_host *h, struct promote_flags fl
                                                           : "standby promote",
                                   command, patience_ms);
     h->is_being_promoted = false;
+    h->streaming_peers = 0;
     h->promoted_us = o->sim->now_us;
     if (r.code != 0)
         return r;

@@ -69,6 +69,24 @@ static void test_primary_serves_standby(struct scenario_run *s)
     finish(w, 0);
 }
 
+static void test_primary_serves_group(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1, 3, 1 }, .streams = true });
+    const struct promote_flags without_archive = { .confirms = true, .without_archive = true };
+    struct world_host *old = world_site(w, 0), *chosen = world_site(w, 1);
+    w->hidden_from_operator = ~(1U << chosen->host->index);
+    world_fault_set(old, WORLD_CUT_OFF);
+    scenario_block(s, chosen->host->index, old->host->index);
+    world_advance(w, SILENCE_MS);
+    expect(w, command_promote(chosen, confirmed, WORLD_PATIENCE_MS), 1,
+           "still serves the standby n");
+    expect(w, command_promote(chosen, without_archive, WORLD_PATIENCE_MS), 1,
+           "still serves the standby n");
+    world_stop(old, false);
+    expect(w, command_promote(chosen, confirmed, WORLD_PATIENCE_MS), 0, "complete");
+    finish(w, 1);
+}
+
 static struct world *cut_off_open(struct scenario_run *s, bool has_lease)
 {
     struct world *w = pair_open(s, has_lease);
@@ -186,6 +204,8 @@ const struct scenario scenarios_of_promotions[] = {
       test_unreachable_primary, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "primary-serves-standby", "a promotion is refused while the standby streams from a member",
       test_primary_serves_standby, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "primary-serves-group", "it is also refused while only the rest of the group streams",
+      test_primary_serves_group, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "silence-proves-nothing", "a silent primary is superseded only with a confirmation",
       test_silence_proves_nothing, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "lease-confirms", "a primary with a lease is superseded without a confirmation",

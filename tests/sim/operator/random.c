@@ -249,6 +249,15 @@ static void restore(struct action *a)
 
 /* ---- commands ---- */
 
+/* The rest of the standby's group may still stream from the primary. */
+static void other_sites_block(const struct world_host *h)
+{
+    WORLD_EACH (other, h->world)
+        if (other->site != h->site)
+            scenario_block(h->world->run, h->host->index, other->host->index);
+    world_advance(h->world, OUTAGE_MS);
+}
+
 static void promote(struct action *a)
 {
     const struct timeline_record current = archive_current(a->world);
@@ -261,7 +270,10 @@ static void promote(struct action *a)
     struct world_host *h = likely_host(a, world_is_standby);
     outage_choose(a, h);
     a->world->hidden_from_operator = one_in(a, 2) ? ~(1u << h->host->index) : 0;
-    command_promote(h, flags, patience_choose(a));
+    uint64_t patience_ms = patience_choose(a);
+    if (a->world->shape.streams && a->world->shape.sizes[h->site] > 1 && one_in(a, 2))
+        other_sites_block(h);
+    command_promote(h, flags, patience_ms);
     a->world->hidden_from_operator = 0;
 }
 

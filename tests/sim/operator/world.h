@@ -74,6 +74,9 @@ struct world_host {
     uint64_t resumed_us;  /* from its last pause */
     uint64_t promoted_us; /* the end of the last command to promote it; UINT64_MAX: it is running */
     uint64_t unblocked_us; /* since when it has been able to roll a switchover back */
+    /* While a promotion without --force looks for signs of life: a bit for each standby of its site
+     * that it has reached, and that a member has streamed to, ever since the command began. */
+    uint32_t streaming_peers;
     /* Its client. */
     uint32_t write;     /* in flight; 0: none */
     uint64_t write_us;  /* when the next one is due */

@@ -77,8 +77,7 @@ static bool standby_is_alone(const Holdfastpb__StandbyResponse *r, struct ctl_er
     return r && (r->member[0] == '\0' || refuse(ret_error, "serves the standby at", r->member));
 }
 
-/* The chosen standby may be the only one that is cut off from the members. */
-static bool group_is_alone(const struct ctl *group, struct ctl_error *ret_error)
+static bool endpoints_are_alone(const struct ctl *group, struct ctl_error *ret_error)
 {
     static const Holdfastpb__StandbyRequest query = HOLDFASTPB__STANDBY_REQUEST__INIT;
     const struct ctl_probe spec = { .method = &standby_method, .request = &query.base };
@@ -92,6 +91,32 @@ static bool group_is_alone(const struct ctl *group, struct ctl_error *ret_error)
     }
     ctl_probes_done(&probes);
     return is_alone;
+}
+
+/* The chosen standby may be the only one that is cut off from the members. It polls its group,
+ * while this machine asks the standbys in --endpoints, which it may not know or reach. */
+static bool standbys_are_alone(const struct ctl *ctl, const struct ctl *group,
+                               struct ctl_error *ret_error)
+{
+    CTL_ARENA(first);
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    request.polls_group = true;
+    if (!standby_require(ctl, &request, &first, ret_error) ||
+        !endpoints_are_alone(group, ret_error))
+        return false;
+    for (uint64_t end_ms = clock_now_ms() + STANDBY_TIMEOUT_MS; clock_now_ms() <= end_ms;
+         clock_sleep_ms(STANDBY_POLL_MS)) {
+        CTL_ARENA(arena);
+        const Holdfastpb__StandbyResponse *r = standby_require(ctl, nullptr, &arena, ret_error);
+        if (!standby_is_alone(r, ret_error))
+            return false;
+        if (!r->is_polling_group)
+            return r->streaming_standby[0] == '\0' ||
+                   refuse(ret_error, "serves the standby", r->streaming_standby);
+    }
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "cannot tell whether the old cluster is alive: the standby has not finished "
+                    "polling its group. Restart it, or promote another");
 }
 
 static const Holdfastpb__StandbyResponse *observe(const struct ctl *ctl, struct arena *arena,
@@ -166,12 +191,12 @@ bool old_cluster_check(const struct ctl *ctl, const struct ctl *group,
     *ret_state = OLD_CLUSTER_UNKNOWN;
     if (without_archive)
         return members_are_silent(ctl, list, PROBE_MS_MAX, ret_error) &&
-               standby_is_alone(standby_require(ctl, nullptr, &arena, ret_error), ret_error) &&
-               group_is_alone(group, ret_error);
+               standbys_are_alone(ctl, group, ret_error);
     uint64_t began_ms = clock_now_ms();
     return observe(ctl, &arena, ret_error) &&
            members_are_silent(ctl, list, BRIEF_PROBE_MS, ret_error) &&
-           silence_wait(ctl, began_ms, ret_state, ret_error) && group_is_alone(group, ret_error);
+           silence_wait(ctl, began_ms, ret_state, ret_error) &&
+           standbys_are_alone(ctl, group, ret_error);
 }
 
 /* ---- fencing ---- */

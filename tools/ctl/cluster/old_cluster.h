@@ -20,9 +20,9 @@ enum old_cluster_state : uint8_t {
 };
 
 /* Fails if one of these members responds to this machine, even with a denial, or serves the chosen
- * standby (`ctl`) or another in --endpoints (`group`), or if the cluster still writes to its
- * repository. That takes up to a heartbeat timeout to rule out, unless `without_archive` skips it.
- */
+ * standby (`ctl`), another of its group or one in --endpoints (`group`), or if the cluster still
+ * writes to its repository. That takes up to a heartbeat timeout to rule out, unless
+ * `without_archive` skips it. */
 bool old_cluster_check(const struct ctl *ctl, const struct ctl *group,
                        const Etcdserverpb__MemberListResponse *list, bool without_archive,
                        enum old_cluster_state *ret_state, struct ctl_error *ret_error) MUST_USE;
