@@ -12,7 +12,7 @@
 #include "tools/ctl/cli/password.h"
 #include "tools/ctl/cli/region.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/context.h"
+#include "tools/ctl/setup/context.h"
 
 enum { WORD_COUNT_MAX = 1024 };
 

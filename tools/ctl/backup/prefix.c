@@ -11,11 +11,10 @@
 #include "base/escape.h"
 #include "base/map.h"
 #include "client/methods.h"
+#include "tools/ctl/backup/lock_key.h"
 #include "tools/ctl/backup/target.h"
+#include "tools/ctl/cli/pager.h"
 #include "tools/ctl/cli/text.h"
-#include "tools/ctl/etcd/requests.h"
-#include "tools/ctl/kubernetes/undelete.h"
-#include "tools/ctl/undo/lock_key.h"
 
 const struct flag restore_prefix_flag =
     FLAG("prefix", FLAG_TEXT, "", "restore the keys with this prefix into the running cluster");
@@ -276,11 +275,6 @@ bool prefix_into_apply(struct ctl_args *args, struct ctl_error *ret_error)
                         "--socket already names the cluster: omit --into");
     ctl_flag_copy(args, &ctl_endpoints_flag, &restore_into_flag);
     return ctl_endpoints_set(args, ctl_flag_slice(args, &restore_into_flag), ret_error);
-}
-
-bool prefix_is_requested(const struct ctl *ctl)
-{
-    return ctl_flag_is_given(&ctl->args, &restore_prefix_flag) || undelete_is_requested(ctl);
 }
 
 bool prefix_connect(struct ctl *ctl, struct client **ret_client, struct ctl_error *ret_error)

@@ -6,22 +6,19 @@
  * created after the recovery target are always kept.
  *
  * A key returns with its lease. If that has ended, the key is skipped, unless --detach-leases is
- * given. Locks are never restored (tools/ctl/undo/lock_key.h). No revision of the cluster is read,
- * so compactions do not matter. */
+ * given. Locks are never restored (tools/ctl/backup/lock_key.h). No revision of the cluster is
+ * read, so compactions do not matter. */
 #ifndef TOOLS_CTL_BACKUP_PREFIX_H
 #define TOOLS_CTL_BACKUP_PREFIX_H
 
+#include "tools/ctl/backup/revert.h"
 #include "tools/ctl/backup/source.h"
-#include "tools/ctl/undo/revert.h"
 
 extern const struct flag restore_prefix_flag, restore_into_flag, restore_dry_run_flag,
     restore_overwrite_flag, restore_detach_leases_flag;
 
 /* Turns --into into --endpoints, before a context is chosen. */
 bool prefix_into_apply(struct ctl_args *args, struct ctl_error *ret_error) MUST_USE;
-
-/* Whether the flags select keys to restore into a running cluster. */
-bool prefix_is_requested(const struct ctl *ctl);
 
 /* Waits until the archive has this revision, and opens the catalog again. */
 bool prefix_await_revision(struct source *s, int64_t revision, struct ctl_error *ret_error)

@@ -1,6 +1,5 @@
-/* restore: point-in-time recovery from the archive, either into the data directory of a new
- * cluster's member, or of one prefix (prefix.c) or Kubernetes namespace (undelete.c) into a running
- * cluster. */
+#include "tools/ctl/backup/restore.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -12,12 +11,6 @@
 #include "backup/restore/unfinished.h"
 #include "rpc/loop/loop.h"
 #include "state/lifecycle/notice.h"
-#include "tools/ctl/backup/new_member.h"
-#include "tools/ctl/backup/prefix.h"
-#include "tools/ctl/backup/services.h"
-#include "tools/ctl/backup/target.h"
-#include "tools/ctl/commands.h"
-#include "tools/ctl/kubernetes/undelete.h"
 
 /* ---- restoring a data directory ---- */
 
@@ -155,24 +148,25 @@ static bool directory_restore(struct source *s, const struct plan *plan,
 
 /* ---- the command ---- */
 
-static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
+static bool flags_check(const struct ctl *ctl, const struct restore_keys *keys,
+                        struct ctl_error *ret_error)
 {
     bool has_dir = ctl_flag_text(&ctl->args, &new_member_data_dir_flag)[0] != '\0';
-    bool is_live = prefix_is_requested(ctl);
+    bool is_live = keys != nullptr;
     if (!is_live && ctl_flag_is_given(&ctl->args, &restore_into_flag))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--into needs --prefix");
     if (has_dir == is_live)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "restore needs either --prefix, to restore keys into a running cluster, or "
                         "else --data-dir or a member's machine, to create a new one");
-    return !undelete_is_requested(ctl) || undelete_flags_check(ctl, ret_error);
+    return !is_live || keys->flags_check == nullptr || keys->flags_check(ctl, ret_error);
 }
 
 /* With --prefix no member is created, so --name can only refer to a restore point. */
 static bool name_as_restore_point(struct ctl *ctl, struct ctl_error *ret_error)
 {
     struct ctl_args *args = &ctl->args;
-    if (!ctl_flag_is_given(args, &new_member_name_flag) || !prefix_is_requested(ctl))
+    if (!ctl_flag_is_given(args, &new_member_name_flag))
         return true;
     if (target_is_given(ctl))
         return ctl_fail(
@@ -226,12 +220,11 @@ static bool data_dir_check(struct source *s, struct ctl_error *ret_error)
 
 /* A new data directory can be inspected before it is used, but a live system cannot, so write
  * access to the repository must not be enough to choose what is restored into one. */
-static bool restore_point_check(const struct ctl *ctl,
+static bool restore_point_check(const struct ctl *ctl, const struct restore_keys *keys,
                                 const struct recovery_target *recovery_target,
                                 struct ctl_error *ret_error)
 {
-    bool is_live =
-        prefix_is_requested(ctl) || ctl_flag_text(&ctl->args, &backup_services_flag)[0] != '\0';
+    bool is_live = keys != nullptr || ctl_flag_text(&ctl->args, &backup_services_flag)[0] != '\0';
     if (!recovery_target->is_unsigned || !is_live ||
         ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
         return true;
@@ -241,20 +234,17 @@ static bool restore_point_check(const struct ctl *ctl,
                     recovery_target->revision);
 }
 
-static bool restore(struct source *s, const struct unfinished *unfinished,
-                    struct ctl_error *ret_error)
+static bool restore(struct source *s, const struct restore_keys *keys,
+                    const struct unfinished *unfinished, struct ctl_error *ret_error)
 {
     struct plan plan;
-    bool is_undelete = undelete_is_requested(s->ctl);
-    if (!target_plan(s, is_undelete ? undelete_target : NULL, &plan, ret_error) ||
-        !restore_point_check(s->ctl, &plan.recovery_target, ret_error))
+    if (!target_plan(s, keys ? keys->default_target : nullptr, &plan, ret_error) ||
+        !restore_point_check(s->ctl, keys, &plan.recovery_target, ret_error))
         return false;
     output_id(s->ctl->result, "archive_cluster_id", s->catalog.timeline.id.cluster_id);
     output_text(s->ctl->result, "timeline", s->catalog.timeline.id.name);
-    if (is_undelete)
-        return undelete_run(s, &plan, ret_error);
-    return prefix_is_requested(s->ctl) ? prefix_restore(s, &plan, ret_error)
-                                       : directory_restore(s, &plan, unfinished, ret_error);
+    return keys ? keys->run(s, &plan, ret_error)
+                : directory_restore(s, &plan, unfinished, ret_error);
 }
 
 /* Reads --services. The other services' backups are identified by the name of a restore point. */
@@ -266,18 +256,19 @@ static bool services_find(const struct ctl *ctl, struct services *services,
             ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--services needs --mark"));
 }
 
-static enum ctl_exit run_restore(struct ctl *ctl)
+enum ctl_exit restore_command_run(struct ctl *ctl, const struct restore_keys *keys)
 {
     static struct services services; /* large */
     struct ctl_error error;
     struct source s = { 0 };
     struct unfinished unfinished = { 0 };
     output_bool(ctl->result, "is_dry_run", ctl_flag_bool(&ctl->args, &restore_dry_run_flag));
-    bool ok = new_member_configure(ctl, !prefix_is_requested(ctl), &error) &&
-              flags_check(ctl, &error) && name_as_restore_point(ctl, &error) &&
+    bool ok = new_member_configure(ctl, keys == nullptr, &error) &&
+              flags_check(ctl, keys, &error) &&
+              (keys == nullptr || name_as_restore_point(ctl, &error)) &&
               services_find(ctl, &services, &error) && data_dir_mark(ctl, &unfinished, &error) &&
               source_open(&s, ctl, &error) && name_check(&s, &error) &&
-              data_dir_check(&s, &error) && restore(&s, &unfinished, &error);
+              data_dir_check(&s, &error) && restore(&s, keys, &unfinished, &error);
     if (!ok)
         unfinished_keep(&unfinished);
     source_close(&s);
@@ -286,28 +277,3 @@ static enum ctl_exit run_restore(struct ctl *ctl)
                           ctl_flag_text(&ctl->args, &target_mark_flag), &error);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
-
-const struct ctl_command ctl_restore_command = {
-    .name = "restore",
-    .arguments = "[--unit <service> | --data-dir <directory> | --prefix <prefix>]",
-    .summary = "Performs point-in-time recovery of a cluster or a key prefix",
-    .details =
-        "Restores to the end of the archive, or to the recovery target given by --time,\n"
-        "--revision or --mark.\n\n"
-        "To restore the cluster, run this on each member's machine, with the same target.\n"
-        "Without a configuration there, pass --data-dir and holdfastd's --initial flags.\n"
-        "    sudo holdfastctl restore --unit holdfast --keys - <recovery.key\n\n"
-        "To restore the missing keys under a prefix into the running cluster:\n"
-        "    holdfastctl restore --time \"10m ago\" --prefix app/ --dry-run\n\n"
-        "To restore a Kubernetes namespace as it was before its deletion began:\n"
-        "    holdfastctl restore --kubernetes-namespace shop --dry-run\n\n"
-        "With --services, it then restores other services to the same restore point (--mark).",
-    .is_action = true,
-    .run = run_restore,
-    .flags = CTL_COMMAND_FLAGS(
-        SOURCE_REWIND_FLAGS, TARGET_FLAGS, &new_member_data_dir_flag, &new_member_name_flag,
-        &new_member_cluster_flag, &new_member_token_flag, &new_member_peer_urls_flag,
-        &new_member_unit_flag, &new_member_bump_flag, &new_member_encryption_key_flag,
-        &restore_prefix_flag, &restore_into_flag, &restore_dry_run_flag, &restore_overwrite_flag,
-        &restore_detach_leases_flag, UNDELETE_FLAGS, &backup_services_flag),
-};

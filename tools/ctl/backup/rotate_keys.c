@@ -13,7 +13,7 @@
 #include "tools/ctl/backup/key_files.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/probe.h"
-#include "tools/ctl/cluster/standby.h"
+#include "tools/ctl/cli/standby_method.h"
 #include "tools/ctl/commands.h"
 
 static const struct flag recovery_key_flag =

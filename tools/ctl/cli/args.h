@@ -43,7 +43,7 @@ struct ctl_command {
     bool is_action; /* it prints its text in either format, and adds fields to ctl.result */
     bool is_etcd;   /* it is etcdctl's or etcdutl's, and treats -w and arguments as they do */
 
-    bool ignores_context; /* it works on no existing cluster (tools/ctl/context.h) */
+    bool ignores_context; /* it works on no existing cluster (tools/ctl/setup/context.h) */
 
     /* Exactly one of these is set. */
     enum ctl_exit (*run)(struct ctl *ctl);

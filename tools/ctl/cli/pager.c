@@ -2,6 +2,20 @@
 
 #include <stdlib.h>
 
+struct slice ctl_prefix_end(struct slice prefix, uint8_t *ret_end)
+{
+    size_t size = prefix.size;
+    if (size > 0)
+        memcpy(ret_end, prefix.data, size);
+    while (size > 0 && ret_end[size - 1] == 0xff)
+        size--;
+    if (size > 0)
+        ret_end[size - 1]++;
+    else
+        ret_end[size++] = '\0';
+    return slice_of(ret_end, size);
+}
+
 struct ctl_pager ctl_pager_of(struct slice first, struct slice end, int64_t page_keys)
 {
     struct ctl_pager p = { .request = ETCDSERVERPB__RANGE_REQUEST__INIT, .has_more = true };

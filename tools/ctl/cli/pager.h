@@ -14,6 +14,10 @@ struct ctl_pager {
     uint8_t *key; /* owned; the request's key after the first page */
 };
 
+/* Computes the range end that covers all keys with `prefix`. ret_end must hold prefix.size + 1
+ * bytes. */
+struct slice ctl_prefix_end(struct slice prefix, uint8_t *ret_end);
+
 struct ctl_pager ctl_pager_of(struct slice first, struct slice end, int64_t page_keys);
 void ctl_pager_done(struct ctl_pager *p); /* accepts a zeroed pager */
 

@@ -4,9 +4,9 @@
 #include <inttypes.h>
 
 #include "server/archiver/order.h"
+#include "tools/ctl/cluster/source.h"
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/migrate/source.h"
 
 static const struct flag supersede_flag =
     FLAG("supersede-timeline", FLAG_INT, "0",

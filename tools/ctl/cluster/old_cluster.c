@@ -5,8 +5,8 @@
 
 #include "maintenance.pb-c.h"
 #include "tools/ctl/cli/probe.h"
+#include "tools/ctl/cluster/source.h"
 #include "tools/ctl/cluster/standby.h"
-#include "tools/ctl/migrate/source.h"
 
 enum { PROBE_MS_MAX = 5000 };
 

@@ -5,7 +5,7 @@
 #include "server/archiver/order.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cluster/fence.h"
-#include "tools/ctl/migrate/source.h"
+#include "tools/ctl/cluster/source.h"
 
 enum { EXPLAIN_MS = 5000 };
 

@@ -17,12 +17,6 @@ const struct flag standby_instead_of_flag =
 
 static const Holdfastpb__StandbyRequest query = HOLDFASTPB__STANDBY_REQUEST__INIT;
 
-const struct client_method standby_method = {
-    .path = "/holdfastpb.Operations/Standby",
-    .response = &holdfastpb__standby_response__descriptor,
-    .reads_only = true, /* idempotent */
-};
-
 const char standby_waiting_message[] =
     "the standby was promoted and is waiting for a majority of its group: start the other standbys "
     "in its --initial-cluster";

@@ -4,8 +4,8 @@
 #ifndef TOOLS_CTL_CLUSTER_STANDBY_H
 #define TOOLS_CTL_CLUSTER_STANDBY_H
 
-#include "operations.pb-c.h"
 #include "tools/ctl/cli/run.h"
+#include "tools/ctl/cli/standby_method.h"
 
 enum {
     STANDBY_LAG_MS_MAX = 5000,
@@ -13,7 +13,6 @@ enum {
     STANDBY_TIMEOUT_MS = 60000, /* for each step of a promotion or switchover */
 };
 
-extern const struct client_method standby_method;
 extern const struct flag standby_instead_of_flag;
 extern const char standby_waiting_message[];
 extern const char standby_no_auth_message[];

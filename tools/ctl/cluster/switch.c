@@ -15,8 +15,8 @@
 #include "tools/ctl/cli/region.h"
 #include "tools/ctl/cluster/fence.h"
 #include "tools/ctl/cluster/promotion.h"
+#include "tools/ctl/cluster/source.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/migrate/source.h"
 
 enum { STUCK_MS = 5000 }; /* a standby retries twice in this time */
 

@@ -14,6 +14,7 @@
 #include "base/escape.h"
 #include "base/prng.h"
 #include "base/thread.h"
+#include "tools/ctl/cli/pager.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/check_memory.h"
 #include "tools/ctl/etcd/requests.h"

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tools/ctl/cli/pager.h"
+
 bool ctl_consistency_parse(struct slice text, bool *ret_serializable, struct ctl_error *ret_error)
 {
     *ret_serializable = slice_is_text(text, "s");
@@ -13,20 +15,6 @@ bool ctl_consistency_parse(struct slice text, bool *ret_serializable, struct ctl
 }
 
 /* If no key sorts after the prefix, the result is "\0", which means an unbounded range. */
-struct slice ctl_prefix_end(struct slice prefix, uint8_t *ret_end)
-{
-    size_t size = prefix.size;
-    if (size > 0)
-        memcpy(ret_end, prefix.data, size);
-    while (size > 0 && ret_end[size - 1] == 0xff)
-        size--;
-    if (size > 0)
-        ret_end[size - 1]++;
-    else
-        ret_end[size++] = '\0';
-    return slice_of(ret_end, size);
-}
-
 bool ctl_range_parse(const struct ctl_args *args, bool prefix, bool from_key,
                      ProtobufCBinaryData *ret_key, ProtobufCBinaryData *ret_range_end,
                      uint8_t **ret_owned, struct ctl_error *ret_error)

@@ -43,8 +43,4 @@ bool ctl_range_parse(const struct ctl_args *args, bool prefix, bool from_key,
 bool ctl_member_resolve(const struct ctl *ctl, const char *text, uint64_t *ret_id,
                         struct ctl_error *ret_error) MUST_USE;
 
-/* Computes the range end that covers all keys with `prefix`. ret_end must hold prefix.size + 1
- * bytes. */
-struct slice ctl_prefix_end(struct slice prefix, uint8_t *ret_end);
-
 #endif

@@ -2,6 +2,7 @@
 
 #include "base/escape.h"
 #include "tools/ctl/cli/call.h"
+#include "tools/ctl/cli/pager.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/requests.h"

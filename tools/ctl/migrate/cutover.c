@@ -15,8 +15,8 @@
 #include "maintenance.pb-c.h"
 #include "proto/etcd_error.h"
 #include "tools/ctl/cli/text.h"
+#include "tools/ctl/cluster/source.h"
 #include "tools/ctl/migrate/migrate.h"
-#include "tools/ctl/migrate/source.h"
 
 const struct flag migrate_max_pause_flag =
     FLAG("max-pause", FLAG_DURATION, "30s", "abort a cutover that has stopped writes for this long",

@@ -10,9 +10,9 @@
 #include "base/assert.h"
 #include "proto/etcd_error.h"
 #include "tools/ctl/cli/watcher.h"
+#include "tools/ctl/cluster/source.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/offline.h"
-#include "tools/ctl/migrate/source.h"
 
 static const struct flag take_over_flag =
     FLAG("take-over", FLAG_BOOL, "false",

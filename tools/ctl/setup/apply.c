@@ -14,8 +14,8 @@
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/convert/operator_dir.h"
 #include "tools/ctl/doctor/doctor.h"
+#include "tools/ctl/setup/rc1_directory.h"
 
 static const struct flag renew_flag = FLAG(
     "renew", FLAG_TEXT, "", "reissue the certificates with these comma-separated names, or all");

@@ -16,7 +16,7 @@
 
 #include "backup/format/keys.h"
 #include "backup/repository/portable.h"
-#include "tools/ctl/context.h"
+#include "tools/ctl/setup/context.h"
 #include "tools/ctl/setup/description.h"
 #include "tools/ctl/setup/files.h"
 #include "tools/ctl/setup/ledger.h"

@@ -12,7 +12,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/escape.h"
-#include "tools/ctl/context.h"
+#include "tools/ctl/setup/context.h"
 
 #define LOCK_FILE "/run/holdfast-apply.lock"
 #define END_MARK  "\n--- end of script: "

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "tools/ctl/undo/lock_key.h"
+#include "tools/ctl/backup/lock_key.h"
 
 enum { CHANGE_OVERHEAD_BYTES = 60 }; /* the tags, lengths and numbers of a compare and a put */
 

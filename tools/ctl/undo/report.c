@@ -4,9 +4,9 @@
 
 #include "base/escape.h"
 #include "base/number.h"
+#include "tools/ctl/backup/lock_key.h"
 #include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/text.h"
-#include "tools/ctl/undo/lock_key.h"
 
 enum { LINES_SHOWN = 20, KEYS_PER_LINE = 3 };
 

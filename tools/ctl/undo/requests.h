@@ -6,8 +6,8 @@
 #ifndef TOOLS_CTL_UNDO_REQUESTS_H
 #define TOOLS_CTL_UNDO_REQUESTS_H
 
+#include "tools/ctl/backup/revert.h"
 #include "tools/ctl/undo/execute.h"
-#include "tools/ctl/undo/revert.h"
 
 struct undo_requests {
     struct revert_writer writer;

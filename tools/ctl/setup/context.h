@@ -7,8 +7,8 @@
  * Thread:   main, at startup; blocking.
  * Bounds:   CONTEXT_VALUE_BYTES per value.
  * Errors:   struct ctl_error. */
-#ifndef TOOLS_CTL_CONTEXT_H
-#define TOOLS_CTL_CONTEXT_H
+#ifndef TOOLS_CTL_SETUP_CONTEXT_H
+#define TOOLS_CTL_SETUP_CONTEXT_H
 
 #include "tools/ctl/cli/run.h"
 

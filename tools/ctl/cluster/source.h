@@ -1,6 +1,6 @@
 /* source.h: the source cluster of a migration or switchover, given by --from. */
-#ifndef TOOLS_CTL_MIGRATE_SOURCE_H
-#define TOOLS_CTL_MIGRATE_SOURCE_H
+#ifndef TOOLS_CTL_CLUSTER_SOURCE_H
+#define TOOLS_CTL_CLUSTER_SOURCE_H
 
 #include "maintenance.pb-c.h"
 #include "tools/ctl/cli/run.h"

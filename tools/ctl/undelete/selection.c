@@ -1,4 +1,4 @@
-#include "tools/ctl/kubernetes/selection.h"
+#include "tools/ctl/undelete/selection.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

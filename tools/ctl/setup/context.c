@@ -1,4 +1,4 @@
-#include "tools/ctl/context.h"
+#include "tools/ctl/setup/context.h"
 
 #include <errno.h>
 #include <limits.h>

@@ -1,4 +1,4 @@
-#include "tools/ctl/convert/operator_dir.h"
+#include "tools/ctl/setup/rc1_directory.h"
 
 #include <stdio.h>
 #include <unistd.h>

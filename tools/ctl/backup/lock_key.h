@@ -4,8 +4,8 @@
  * gone. etcd's recipes and its Lock and Election services name such a key after its own lease.
  *
  * Thread: any; stateless. */
-#ifndef TOOLS_CTL_UNDO_LOCK_KEY_H
-#define TOOLS_CTL_UNDO_LOCK_KEY_H
+#ifndef TOOLS_CTL_BACKUP_LOCK_KEY_H
+#define TOOLS_CTL_BACKUP_LOCK_KEY_H
 
 #include "base/slice.h"
 

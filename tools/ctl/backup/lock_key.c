@@ -1,4 +1,4 @@
-#include "tools/ctl/undo/lock_key.h"
+#include "tools/ctl/backup/lock_key.h"
 
 #include <inttypes.h>
 

@@ -1,4 +1,4 @@
-#include "tools/ctl/migrate/source.h"
+#include "tools/ctl/cluster/source.h"
 
 #include "tools/ctl/cli/password.h"
 

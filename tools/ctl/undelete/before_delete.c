@@ -1,4 +1,4 @@
-#include "tools/ctl/kubernetes/before_delete.h"
+#include "tools/ctl/undelete/before_delete.h"
 
 #include <inttypes.h>
 

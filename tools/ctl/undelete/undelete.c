@@ -1,4 +1,4 @@
-#include "tools/ctl/kubernetes/undelete.h"
+#include "tools/ctl/undelete/undelete.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"
-#include "tools/ctl/kubernetes/before_delete.h"
 #include "tools/ctl/kubernetes/fields.h"
-#include "tools/ctl/kubernetes/selection.h"
+#include "tools/ctl/undelete/before_delete.h"
+#include "tools/ctl/undelete/selection.h"
 
 const struct flag undelete_namespace_flag =
     FLAG("kubernetes-namespace", FLAG_TEXT, "", "restore this deleted Kubernetes namespace");

@@ -8,8 +8,8 @@
  * Thread:   the client's; blocking.
  * Bounds:   a transaction has REVERT_BATCH_KEYS keys and REVERT_BATCH_BYTES, or a single key.
  * Errors:   false; earlier transactions stay in effect, and the last one may have. */
-#ifndef TOOLS_CTL_UNDO_REVERT_H
-#define TOOLS_CTL_UNDO_REVERT_H
+#ifndef TOOLS_CTL_BACKUP_REVERT_H
+#define TOOLS_CTL_BACKUP_REVERT_H
 
 #include "tools/ctl/cli/run.h"
 

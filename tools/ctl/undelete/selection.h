@@ -7,8 +7,8 @@
  * Thread:   one; blocking.
  * Bounds:   the namespace's objects and the cluster-scoped ones may take SELECTION_BYTES_MAX.
  * Errors:   struct ctl_error. Nothing is written to the cluster. */
-#ifndef TOOLS_CTL_KUBERNETES_SELECTION_H
-#define TOOLS_CTL_KUBERNETES_SELECTION_H
+#ifndef TOOLS_CTL_UNDELETE_SELECTION_H
+#define TOOLS_CTL_UNDELETE_SELECTION_H
 
 #include "storage/kv/kv.h"
 #include "tools/ctl/cli/run.h"

@@ -1,4 +1,4 @@
-/* operator_dir.h: lets `apply` adopt the directory that `init` of 1.0.0-rc.1 wrote.
+/* rc1_directory.h: lets `apply` adopt the directory that `init` of 1.0.0-rc.1 wrote.
  *
  * That has the same CA, keys and certificates as today's (tools/ctl/setup/deployment.h), but the
  * operator edited each machine's holdfast.yaml. Adoption derives cluster.yaml and the ledger from
@@ -6,8 +6,8 @@
  *
  * Thread:   main; blocking.
  * Errors:   false, with a message in deployment.error. */
-#ifndef TOOLS_CTL_CONVERT_OPERATOR_DIR_H
-#define TOOLS_CTL_CONVERT_OPERATOR_DIR_H
+#ifndef TOOLS_CTL_SETUP_RC1_DIRECTORY_H
+#define TOOLS_CTL_SETUP_RC1_DIRECTORY_H
 
 #include "tools/ctl/setup/deployment.h"
 

@@ -1,6 +1,6 @@
 /* before_delete.h: finds the recovery target just before an object was last deleted. */
-#ifndef TOOLS_CTL_KUBERNETES_BEFORE_DELETE_H
-#define TOOLS_CTL_KUBERNETES_BEFORE_DELETE_H
+#ifndef TOOLS_CTL_UNDELETE_BEFORE_DELETE_H
+#define TOOLS_CTL_UNDELETE_BEFORE_DELETE_H
 
 #include "tools/ctl/backup/source.h"
 

@@ -1,4 +1,4 @@
-#include "tools/ctl/undo/revert.h"
+#include "tools/ctl/backup/revert.h"
 
 #include "lease.pb-c.h"
 #include "proto/etcd_error.h"

@@ -8,8 +8,8 @@
  * Thread:   main; blocking.
  * Bounds:   see selection.h.
  * Errors:   struct ctl_error. */
-#ifndef TOOLS_CTL_KUBERNETES_UNDELETE_H
-#define TOOLS_CTL_KUBERNETES_UNDELETE_H
+#ifndef TOOLS_CTL_UNDELETE_UNDELETE_H
+#define TOOLS_CTL_UNDELETE_UNDELETE_H
 
 #include "tools/ctl/backup/source.h"
 
