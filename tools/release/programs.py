@@ -13,7 +13,7 @@ MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 # The vendor and product under which the National Vulnerability Database lists a library, where we know them.
 CPES = {"curl": "haxx:libcurl", "glibc": "gnu:glibc", "libyaml": "pyyaml:libyaml", "llhttp": "llhttp:llhttp",
         "nghttp2": "nghttp2:nghttp2", "openssl": "openssl:openssl", "protobuf-c": "protobuf-c_project:protobuf-c",
-        "zlib": "zlib:zlib", "zstd": "facebook:zstandard"}
+        "zlib": "zlib:zlib", "zstd": "facebook:zstandard", "expat": "libexpat_project:libexpat"}
 
 
 class Programs:
