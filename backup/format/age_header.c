@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/base64.h"
 #include "base/buffer.h"
 
 #define VERSION_LINE  AGE_MAGIC "v1\n"
@@ -29,7 +30,6 @@ enum {
     HMAC_BYTES = 32,
     LINE_CHARS = 64,
     LINE_BYTES = LINE_CHARS / 4 * 3,
-    KEY_TEXT_BYTES = 45, /* 32 bytes in base64, with padding and a NUL */
 };
 
 /* ---- keys ---- */
@@ -141,50 +141,35 @@ static bool cipher(const uint8_t key[32], bool encrypts, struct slice in, uint8_
 
 /* ---- base64 without padding ---- */
 
-/* Encodes at most LINE_BYTES, and returns the length. ret_text needs space for padding and a
- * NUL. */
-static size_t base64_encode(struct slice bytes, char *ret_text)
+struct base64_line {
+    char text[LINE_CHARS + 1];
+};
+
+/* Encodes at most LINE_BYTES. */
+static struct base64_line line_encode(struct slice bytes)
 {
-    size_t size = (size_t)EVP_EncodeBlock((uint8_t *)ret_text, bytes.data, (int)bytes.size);
-    while (size > 0 && ret_text[size - 1] == '=')
-        size--;
-    ret_text[size] = '\0';
-    return size;
+    struct base64_line line;
+    struct buffer out = buffer_text(line.text, sizeof line.text);
+    base64_add(&out, bytes, BASE64_UNPADDED);
+    return line;
 }
 
 /* Decodes a line of at most LINE_CHARS. Non-canonical encodings are rejected. */
-static bool base64_decode(struct slice text, uint8_t ret_bytes[LINE_BYTES], size_t *ret_size)
+static bool line_decode(struct slice text, uint8_t ret_bytes[LINE_BYTES], size_t *ret_size)
 {
-    char padded[LINE_CHARS + 1], again[LINE_CHARS + 1];
-    uint8_t bytes[LINE_BYTES];
-    if (text.size > LINE_CHARS || text.size % 4 == 1)
-        return false;
-    size_t padding = (4 - text.size % 4) % 4;
-    slice_copy(padded, text);
-    memset(padded + text.size, '=', padding);
-    int size = EVP_DecodeBlock(bytes, (const uint8_t *)padded, (int)(text.size + padding));
-    if (size < 0 || (size_t)size < padding)
-        return false;
-    *ret_size = (size_t)size - padding;
-    if (base64_encode(slice_of(bytes, *ret_size), again) != text.size ||
-        (text.size > 0 && memcmp(again, text.data, text.size) != 0))
-        return false;
-    memcpy(ret_bytes, bytes, *ret_size);
-    return true;
+    return text.size <= LINE_CHARS && base64_decode(text, BASE64_UNPADDED, ret_bytes, ret_size) &&
+           slice_is_text(text, line_encode(slice_of(ret_bytes, *ret_size)).text);
 }
 
 /* ---- writing ---- */
 
 static void body_print(FILE *out, struct slice body)
 {
-    char line[LINE_CHARS + 1];
     while (body.size >= LINE_BYTES) {
-        base64_encode(slice_of(body.data, LINE_BYTES), line);
-        fprintf(out, "%s\n", line);
+        fprintf(out, "%s\n", line_encode(slice_of(body.data, LINE_BYTES)).text);
         body = slice_of(body.data + LINE_BYTES, body.size - LINE_BYTES);
     }
-    base64_encode(body, line);
-    fprintf(out, "%s\n", line);
+    fprintf(out, "%s\n", line_encode(body).text);
 }
 
 static bool recipient_print(FILE *out, const struct age_recipient *recipient,
@@ -192,13 +177,12 @@ static bool recipient_print(FILE *out, const struct age_recipient *recipient,
 {
     struct age_identity sender;
     uint8_t secret[AGE_KEY_BYTES], key[32], wrapped[WRAPPED_BYTES];
-    char text[KEY_TEXT_BYTES];
     if (!age_identity_make(&sender) || !x25519(&sender, recipient->key, secret) ||
         !wrap_key_make(secret, sender.recipient.key, recipient, key) ||
         !cipher(key, true, slice_of(file_key, FILE_KEY_BYTES), wrapped, wrapped + FILE_KEY_BYTES))
         return false;
-    base64_encode(slice_of(sender.recipient.key, sizeof sender.recipient.key), text);
-    fprintf(out, STANZA_BEGINS X25519_TYPE " %s\n", text);
+    fprintf(out, STANZA_BEGINS X25519_TYPE " %s\n",
+            line_encode(slice_of(sender.recipient.key, sizeof sender.recipient.key)).text);
     body_print(out, slice_of(wrapped, sizeof wrapped));
     return true;
 }
@@ -208,7 +192,6 @@ static bool end_print(FILE *out, char *const *text, const struct age_stanza *cus
                       const struct age_payload_key *key)
 {
     uint8_t hmac[HMAC_BYTES];
-    char hmac_text[KEY_TEXT_BYTES];
     if (custom->type != NULL) {
         fprintf(out, STANZA_BEGINS "%s\n", custom->type);
         body_print(out, custom->bytes);
@@ -216,8 +199,7 @@ static bool end_print(FILE *out, char *const *text, const struct age_stanza *cus
     fprintf(out, HMAC_BEGINS);
     if (fflush(out) != 0 || !hmac_make(key, slice_of_text(*text), hmac))
         return false;
-    base64_encode(slice_of(hmac, sizeof hmac), hmac_text);
-    fprintf(out, " %s\n", hmac_text);
+    fprintf(out, " %s\n", line_encode(slice_of(hmac, sizeof hmac)).text);
     return true;
 }
 
@@ -325,7 +307,7 @@ static bool body_read(struct reader *r, struct buffer *out)
     do {
         uint8_t bytes[LINE_BYTES];
         size_t size;
-        if (!line_next(r, &line) || !base64_decode(line, bytes, &size))
+        if (!line_next(r, &line) || !line_decode(line, bytes, &size))
             return false;
         if (out != NULL && !buffer_add(out, slice_of(bytes, size)))
             return false;
@@ -375,7 +357,7 @@ static enum age_err unwrap(const struct reader *r, const struct stanza *stanza,
     uint8_t share[LINE_BYTES], secret[AGE_KEY_BYTES], key[32], wrapped[WRAPPED_BYTES];
     struct buffer content = buffer_fixed(wrapped, sizeof wrapped);
     size_t share_bytes;
-    if (stanza->has_more || !base64_decode(stanza->argument, share, &share_bytes) ||
+    if (stanza->has_more || !line_decode(stanza->argument, share, &share_bytes) ||
         share_bytes != AGE_KEY_BYTES || !body_read(&body, &content) ||
         content.size != WRAPPED_BYTES)
         return AGE_E_SYNTAX;
@@ -419,7 +401,7 @@ static bool hmac_read(struct reader *r, struct slice *ret_text, uint8_t ret_hmac
     if (!line_next(r, &line) || !slice_has_prefix(line, slice_of_text(HMAC_BEGINS " ")))
         return false;
     struct slice hmac = slice_of(line.data + prefix_bytes, line.size - prefix_bytes);
-    return base64_decode(hmac, ret_hmac, &size) && size == HMAC_BYTES;
+    return line_decode(hmac, ret_hmac, &size) && size == HMAC_BYTES;
 }
 
 enum age_err age_header_open(struct slice bytes, const struct age_identity *identities,

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/base64.h"
 #include "base/buffer.h"
 #include "base/utf8.h"
 #include "base/varint.h"
@@ -266,48 +267,18 @@ static bool number_fits(const struct number *n, ProtobufCType type)
  * padding is required if the length is a multiple of 4 and rejected otherwise. */
 static bool decode_base64(uint8_t *text, size_t *size)
 {
-    static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
-    uint8_t values[256];
-    memset(values, 0xff, sizeof values);
-    for (uint8_t i = 0; i < 62; i++)
-        values[(uint8_t)alphabet[i]] = i;
-    bool for_urls = memchr(text, '-', *size) || memchr(text, '_', *size);
-    values[for_urls ? '-' : '+'] = 62;
-    values[for_urls ? '_' : '/'] = 63;
-
     bool is_padded = *size % 4 == 0;
-    uint32_t group = 0;
-    size_t digits = 0;
-    size_t padding = 0;
-    size_t decoded = 0;
-    for (size_t i = 0; i < *size; i++) {
-        while (digits % 4 == 0 && padding == 0 && i + 4 < *size) {
-            uint8_t a = values[text[i]], b = values[text[i + 1]];
-            uint8_t c = values[text[i + 2]], d = values[text[i + 3]];
-            if ((a | b | c | d) & 0x80)
-                break;
-            text[decoded++] = (uint8_t)(a << 2 | b >> 4);
-            text[decoded++] = (uint8_t)(b << 4 | c >> 2);
-            text[decoded++] = (uint8_t)(c << 6 | d);
-            digits += 4;
-            i += 4;
-        }
-        uint8_t value = values[text[i]];
-        if (text[i] == '\r' || text[i] == '\n')
-            continue;
-        if (text[i] == '=') {
-            padding++;
-            continue;
-        }
-        if (value == 0xff || padding > 0)
-            return false;
-        group = group << 6 | value;
-        if (++digits % 4 != 1)
-            text[decoded++] = (uint8_t)(group >> (2 * (3 - (digits + 3) % 4)));
+    enum base64_form form = is_padded ? BASE64_STANDARD : BASE64_UNPADDED;
+    if (memchr(text, '-', *size) || memchr(text, '_', *size))
+        form = is_padded ? BASE64_URL_PADDED : BASE64_URL;
+    size_t kept = *size;
+    if (memchr(text, '\r', *size) || memchr(text, '\n', *size)) {
+        kept = 0;
+        for (size_t i = 0; i < *size; i++)
+            if (text[i] != '\r' && text[i] != '\n')
+                text[kept++] = text[i];
     }
-    *size = decoded;
-    return is_padded ? padding <= 2 && (digits + padding) % 4 == 0
-                     : padding == 0 && digits % 4 != 1;
+    return base64_decode(slice_of(text, kept), form, text, size);
 }
 
 static bool put(struct reader *r, uint64_t number)

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "base/base64.h"
 #include "base/bytes.h"
 #include "base/escape.h"
 #include "base/varint.h"
@@ -22,23 +23,6 @@ void json_write_begin(struct json_write *w, const ProtobufCMessageDescriptor *de
 static struct json_level *top(struct json_write *w)
 {
     return &w->levels[w->depth - 1];
-}
-
-/* ---- strings and bytes ---- */
-
-static void put_base64(struct buffer *out, struct slice group)
-{
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    uint8_t *to = buffer_extend(out, 4);
-    if (!to)
-        return;
-    uint32_t bits = (uint32_t)group.data[0] << 16;
-    bits |= group.size > 1 ? (uint32_t)group.data[1] << 8 : 0;
-    bits |= group.size > 2 ? group.data[2] : 0;
-    to[0] = (uint8_t)digits[bits >> 18];
-    to[1] = (uint8_t)digits[bits >> 12 & 63];
-    to[2] = (uint8_t)(group.size > 1 ? digits[bits >> 6 & 63] : '=');
-    to[3] = (uint8_t)(group.size > 2 ? digits[bits & 63] : '=');
 }
 
 /* ---- numbers ---- */
@@ -135,8 +119,9 @@ static void field_continue(struct json_write *w, struct buffer *out)
             escape_json_character(out, &left);
             continue;
         }
-        size_t size = left.size < 3 ? left.size : 3;
-        put_base64(out, slice_of(left.data, size));
+        size_t fitting = (buffer_space(out) - 1) / 4 * 3;
+        size_t size = left.size < fitting ? left.size : fitting;
+        base64_add(out, slice_of(left.data, size), BASE64_STANDARD);
         left = slice_of(left.data + size, left.size - size);
     }
     w->at = left.data;

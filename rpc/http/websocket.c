@@ -1,12 +1,12 @@
 #include "rpc/http/websocket.h"
 
-#include <openssl/evp.h>
 #include <openssl/sha.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <wslay/wslay.h>
 
 #include "base/assert.h"
+#include "base/base64.h"
 #include "rpc/http/http1_internal.h"
 
 enum {
@@ -39,8 +39,9 @@ static void accept_make(struct slice key, char accept[ACCEPT_BYTES + 1])
     memcpy(text, key.data, KEY_BYTES);
     memcpy(text + KEY_BYTES, guid, sizeof guid - 1);
     SHA1(text, sizeof text, digest);
-    int size = EVP_EncodeBlock((uint8_t *)accept, digest, sizeof digest);
-    ASSERT(size == ACCEPT_BYTES);
+    struct buffer out = buffer_text(accept, ACCEPT_BYTES + 1);
+    base64_add(&out, slice_of(digest, sizeof digest), BASE64_STANDARD);
+    ASSERT(out.size == ACCEPT_BYTES);
 }
 
 static bool head_put(struct websocket *w)

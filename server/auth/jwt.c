@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/base64.h"
 #include "base/buffer.h"
 #include "jwt.pb-c.h"
 #include "proto/pb_arena.h"
@@ -275,42 +276,6 @@ static bool signature_check(const struct jwt *j, struct slice text,
     return ok;
 }
 
-/* ---- base64url without padding (RFC 7515, appendix C) ---- */
-
-static void base64_put(struct buffer *out, struct slice bytes)
-{
-    size_t start = out->size;
-    uint8_t *to = buffer_extend(out, (bytes.size + 2) / 3 * 4 + 1); /* OpenSSL adds a NUL */
-    if (!to)
-        return;
-    int size = EVP_EncodeBlock(to, bytes.data, (int)bytes.size);
-    while (size > 0 && to[size - 1] == '=')
-        size--;
-    for (int i = 0; i < size; i++)
-        to[i] = to[i] == '+' ? '-' : to[i] == '/' ? '_' : to[i];
-    buffer_truncate(out, start + (size_t)size);
-}
-
-/* Returns false if the text is not valid base64url. `to` must have space for text.size bytes. */
-static bool base64_get(struct slice text, uint8_t *to, size_t *ret_size)
-{
-    uint8_t padded[JWT_BYTES_MAX + 4];
-    size_t size = text.size;
-    if (size == 0 || size > JWT_BYTES_MAX || size % 4 == 1)
-        return false;
-    for (size_t i = 0; i < size; i++) {
-        uint8_t c = text.data[i];
-        if (c == '+' || c == '/' || c == '=' || c <= ' ')
-            return false;
-        padded[i] = c == '-' ? '+' : c == '_' ? '/' : c;
-    }
-    while (size % 4 != 0)
-        padded[size++] = '=';
-    int decoded = EVP_DecodeBlock(to, padded, (int)size);
-    *ret_size = decoded < 0 ? 0 : (size_t)decoded - (size - text.size);
-    return decoded >= 0;
-}
-
 /* ---- signing ---- */
 
 /* Writes a JSON string, without the quotes. */
@@ -340,12 +305,12 @@ size_t jwt_sign(const struct jwt *j, const char *user, uint64_t auth_revision, u
                       (wall_ms + j->ttl_ms) / 1000, auth_revision);
     json_text_put(&claims, user);
     buffer_add_text(&claims, "\"}");
-    base64_put(&out, slice_of_text(header));
+    base64_add(&out, slice_of_text(header), BASE64_URL);
     buffer_add_byte(&out, '.');
-    base64_put(&out, buffer_slice(&claims));
+    base64_add(&out, buffer_slice(&claims), BASE64_URL);
     size_t signature_bytes = signature_make(j, buffer_slice(&out), signature);
     buffer_add_byte(&out, '.');
-    base64_put(&out, slice_of(signature, signature_bytes));
+    base64_add(&out, slice_of(signature, signature_bytes), BASE64_URL);
     return signature_bytes == 0 || claims.has_overflowed || out.has_overflowed ? 0 : out.size;
 }
 
@@ -360,7 +325,7 @@ static const ProtobufCMessage *part_read(struct slice text, const ProtobufCMessa
     size_t capacity = JSON_WIRE_BYTES_MAX(text.size);
     uint8_t *json = arena_alloc(arena, text.size + 4);
     uint8_t *wire = arena_alloc(arena, capacity);
-    if (!json || !wire || !base64_get(text, json, &json_bytes) ||
+    if (!json || !wire || text.size == 0 || !base64_decode(text, BASE64_URL, json, &json_bytes) ||
         !json_read(type, slice_of(json, json_bytes), wire, capacity, &wire_bytes, error))
         return NULL;
     *ret_wire = slice_of(wire, wire_bytes);
@@ -413,8 +378,8 @@ bool jwt_verify(const struct jwt *j, struct slice token, uint64_t wall_ms,
     struct slice text = slice_of(token.data, (size_t)(second - token.data));
     struct slice header = slice_of(token.data, (size_t)(first - token.data));
     struct slice claims = slice_of(first + 1, (size_t)(second - first - 1));
-    if (!base64_get(slice_of(second + 1, (size_t)(end - second - 1)), signature,
-                    &signature_bytes) ||
+    if (!base64_decode(slice_of(second + 1, (size_t)(end - second - 1)), BASE64_URL, signature,
+                       &signature_bytes) ||
         !signature_check(j, text, signature, signature_bytes))
         return false;
     struct arena arena;

@@ -2,9 +2,10 @@
 
 #include <crypt.h>
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+#include "base/base64.h"
 
 /* libcrypt's "$2a$" differs from etcd's for some bytes that are not UTF-8. Its "$2y$" is the same
  * algorithm without that difference. */
@@ -24,23 +25,15 @@ static bool run(const char *password, const char *setting, char ret_hash[PASSWOR
     return ok;
 }
 
-/* Writes the salt in bcrypt's variant of base64. musl has no crypt_gensalt. */
-static void salt_encode(const uint8_t salt[PASSWORD_SALT_BYTES], char ret_text[SALT_TEXT_BYTES])
-{
-    for (size_t i = 0; i < SALT_TEXT_BYTES; i++) {
-        size_t at = i * 6 / 8;
-        int pair = salt[at] << 8 | (at + 1 < PASSWORD_SALT_BYTES ? salt[at + 1] : 0);
-        ret_text[i] = digits[pair >> (10 - i * 6 % 8) & 63];
-    }
-}
-
 bool password_hash(const char *password, uint32_t cost, const uint8_t salt[PASSWORD_SALT_BYTES],
                    char ret_hash[PASSWORD_HASH_BYTES + 1])
 {
     if (cost < PASSWORD_COST_MIN || cost > PASSWORD_COST_MAX)
         return false;
     char setting[PASSWORD_HASH_BYTES + 1] = { 0 };
-    salt_encode(salt, setting + snprintf(setting, sizeof setting, "$2y$%02u$", cost));
+    struct buffer out = buffer_text(setting, sizeof setting); /* musl has no crypt_gensalt */
+    buffer_add_format(&out, "$2y$%02u$", cost);
+    base64_add(&out, slice_of(salt, PASSWORD_SALT_BYTES), BASE64_BCRYPT);
     bool ok = run(password, setting, ret_hash);
     if (ok)
         ret_hash[AT_VERSION] = 'a';
@@ -49,11 +42,11 @@ bool password_hash(const char *password, uint32_t cost, const uint8_t salt[PASSW
 
 bool password_hash_import(const char *base64, char ret_hash[PASSWORD_HASH_BYTES + 1])
 {
-    constexpr int ENCODED_BYTES = PASSWORD_HASH_BYTES / 3 * 4;
     constexpr size_t AT_SALT = sizeof "$2a$10$" - 1;
-    if (strlen(base64) != ENCODED_BYTES ||
-        EVP_DecodeBlock((uint8_t *)ret_hash, (const uint8_t *)base64, ENCODED_BYTES) !=
-            PASSWORD_HASH_BYTES)
+    size_t size;
+    if (strlen(base64) != BASE64_BYTES(PASSWORD_HASH_BYTES) ||
+        !base64_decode(slice_of_text(base64), BASE64_STANDARD, (uint8_t *)ret_hash, &size) ||
+        size != PASSWORD_HASH_BYTES)
         return false;
     ret_hash[PASSWORD_HASH_BYTES] = '\0';
     const char *cost = ret_hash + PREFIX_BYTES;

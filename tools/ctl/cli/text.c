@@ -4,7 +4,9 @@
 #include <wctype.h>
 
 #include "base/assert.h"
+#include "base/base64.h"
 #include "base/escape.h"
+#include "base/number.h"
 #include "base/utf8.h"
 
 void text_print(FILE *out, struct slice bytes)
@@ -117,16 +119,13 @@ void text_print_json(FILE *out, struct slice bytes)
 
 void text_print_base64(FILE *out, struct slice bytes)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    for (size_t i = 0; i < bytes.size; i += 3) {
-        size_t left = bytes.size - i;
-        uint32_t group = (uint32_t)bytes.data[i] << 16;
-        group |= left > 1 ? (uint32_t)bytes.data[i + 1] << 8 : 0;
-        group |= left > 2 ? bytes.data[i + 2] : 0;
-        fputc(digits[group >> 18], out);
-        fputc(digits[group >> 12 & 63], out);
-        fputc(left > 1 ? digits[group >> 6 & 63] : '=', out);
-        fputc(left > 2 ? digits[group & 63] : '=', out);
+    constexpr size_t PIECE_BYTES = 3 << 10;
+    char text[BASE64_BYTES(PIECE_BYTES)];
+    for (size_t at = 0; at < bytes.size; at += PIECE_BYTES) {
+        struct buffer piece = buffer_fixed(text, sizeof text);
+        base64_add(&piece, slice_of(bytes.data + at, min_u64(PIECE_BYTES, bytes.size - at)),
+                   BASE64_STANDARD);
+        fwrite(text, 1, piece.size, out);
     }
 }
 

@@ -1,14 +1,15 @@
 #include "tools/ctl/setup/remote.h"
 
 #include <errno.h>
-#include <openssl/evp.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/base64.h"
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/escape.h"
@@ -132,21 +133,20 @@ bool remote_lock(struct remote *r, struct error *error)
 
 /* ---- files ---- */
 
-static struct slice base64_decode(const char *text)
+static struct slice contents_decode(const char *text)
 {
-    size_t size = strlen(text);
-    uint8_t *bytes = str_alloc(size + 1);
-    int decoded = EVP_DecodeBlock(bytes, (const uint8_t *)text, (int)size);
-    for (size_t i = 1; i <= 2 && decoded > 0 && text[size - i] == '='; i++)
-        decoded--;
-    return slice_of(decoded >= 0 ? bytes : NULL, decoded >= 0 ? (size_t)decoded : 0);
+    size_t size;
+    uint8_t *bytes = str_alloc(strlen(text) + 1);
+    return base64_decode(slice_of_text(text), BASE64_STANDARD, bytes, &size) ? slice_of(bytes, size)
+                                                                             : (struct slice){ 0 };
 }
 
 static const char *base64_encode(struct slice bytes)
 {
-    char *text = str_alloc(2 * bytes.size + 4);
-    EVP_EncodeBlock((uint8_t *)text, bytes.data, (int)bytes.size);
-    return text;
+    const size_t size = BASE64_BYTES(bytes.size) + 1;
+    struct buffer text = buffer_text(str_alloc(size), size);
+    base64_add(&text, bytes, BASE64_STANDARD);
+    return (const char *)text.data;
 }
 
 bool remote_fetch(struct remote *r, struct error *error)
@@ -165,7 +165,7 @@ bool remote_fetch(struct remote *r, struct error *error)
     for (const char *line; lines && (line = str_next(&lines, '\n')) != NULL;) {
         struct file *file = str_alloc(sizeof *file);
         file->name = str_next(&line, '/') ?: "";
-        file->contents = base64_decode(line);
+        file->contents = contents_decode(line);
         file->next = r->files;
         r->files = file;
     }
