@@ -54,3 +54,4 @@ fi
 /usr/share/zsh/site-functions/*
 /usr/share/man/man1/*
 /usr/share/doc/holdfast
+/usr/share/holdfast

@@ -177,6 +177,14 @@ def test_sigterm_while_a_long_read_runs():
             assert any(read.exception() for read in reads)
 
 
+def test_a_shutdown_logs_no_metrics():
+    with Cluster(size=1) as cluster:
+        node = cluster.start().nodes[0]
+        node.signal(signal.SIGTERM)
+        assert node.wait_exit() == STOPPED
+        assert not any(line["msg"] == "metrics" for line in node.log_lines())
+
+
 def test_simultaneous_signals_are_all_handled():
     """A node that receives SIGUSR1 and SIGTERM while stopped both logs its metrics and exits."""
     with Cluster(size=1) as cluster:

@@ -64,6 +64,13 @@ def test_help_lists_every_command_under_a_task(commands):
     assert len(runs) == len(set(runs)), "completion needs the commands of a group to be adjacent"
 
 
+def test_a_command_lists_its_own_flags_and_points_to_the_global_ones():
+    parts = help_of("apply")
+    assert any(line.startswith("--dry-run") for line in parts["FLAGS"])
+    assert len(parts["GLOBAL FLAGS"]) == 1 and "holdfastctl options" in parts["GLOBAL FLAGS"][0]
+    assert b"--dial-timeout" in ctl("options").stdout
+
+
 def test_the_examples_parse(commands):
     for name in ["", *commands]:
         for line in help_of(*name.split()).get("EXAMPLES", []):

@@ -63,7 +63,7 @@ export function open(root, path) {
     const found = findings();
     show(root,
       h("h1", null, cluster.isStale ? "State unknown" : found.length === 0 ? "No problems detected" : "Problems detected"),
-      found.length === 0 && h("p", null, "The console runs only basic checks. For full coverage, load deploy/observability/alerts.yaml into Prometheus."),
+      found.length === 0 && h("p", null, "The console runs only basic checks. For full coverage, load share/holdfast/observability/alerts.yaml into Prometheus."),
       found.length > 0 && h("section", null, found.map((f) => finding(f, path ? f.subject === path : found.length === 1))),
       h("section", null, h("h2", null, "Runbook"),
         [...(sections?.keys() ?? [])].map((name) => h("details", { class: "finding", "data-key": name },
