@@ -74,6 +74,11 @@ struct timeline_end {
 bool timelines_end_find(struct repository *r, const struct timeline_record *timeline,
                         struct timeline_end *ret_end, struct error *error) MUST_USE;
 
+/* Likewise, for a timeline that has probably stored nothing yet. If so, this takes one listing
+ * instead of three. */
+bool timelines_new_end_find(struct repository *r, const struct timeline_record *timeline,
+                            struct timeline_end *ret_end, struct error *error) MUST_USE;
+
 /* Finds the highest-numbered directory above `number` in which a cluster has stored a valid log,
  * base backup or heartbeat. A cluster does that only after its record has become current, so above
  * the head, this shows that the record has been lost. Its name is "" if there is none. */

@@ -95,7 +95,9 @@ static bool verdict_find(struct chain_check *c, struct repository *r, struct err
         struct chain_view compared = c->view;
         compared.compared = c->head.current.number;
         c->is_adoptable = chain_rule(&compared, &c->head, &evidence) == CHAIN_ADOPT;
-        return timelines_end_find(r, &c->head.current, &c->end, error);
+        return c->is_adoptable && !c->view.has_timeline /* clients are waiting for that */
+                   ? timelines_new_end_find(r, &c->head.current, &c->end, error)
+                   : timelines_end_find(r, &c->head.current, &c->end, error);
     }
     if (c->verdict == CHAIN_START_IF_DEAD)
         return liveness_judge(c, r, error);

@@ -59,6 +59,17 @@ Test(timelines, one_of_two_competitors_gets_the_number)
     cr_assert_eq(timelines_next(&head, 7), 8, "numbers are not reused after a rollback");
 }
 
+Test(timelines, a_new_timeline_ends_at_its_fork_until_it_has_a_log)
+{
+    const struct timeline_record current = head_read().current;
+    struct timeline_end end;
+    cr_assert(timelines_new_end_find(rig.repository, &current, &end, &error));
+    cr_assert(end.is_empty && end.pos.index == 20);
+    archive_rig_log(&rig, 5, 1);
+    cr_assert(timelines_new_end_find(rig.repository, &current, &end, &error));
+    cr_assert(!end.is_empty && end.pos.index == 25);
+}
+
 Test(timelines, an_entry_is_held_by_the_newest_ancestor_that_forked_before_it)
 {
     static const struct {
