@@ -297,6 +297,21 @@ struct addr_host addr_host_of(const struct io_remote *remote)
     return host;
 }
 
+char *addr_host_format(const struct addr_host *host, char text[static ADDR_HOST_TEXT_BYTES])
+{
+    int family = host->source.bytes[0];
+    uint8_t address[16];
+    uint32_t uid;
+    memcpy(address, host->source.bytes + 1, 8);
+    memcpy(address + 8, host->interface_id, 8);
+    memcpy(&uid, address, sizeof uid);
+    if (family == AF_UNIX)
+        snprintf(text, ADDR_HOST_TEXT_BYTES, "uid %u", uid);
+    else if (!inet_ntop(family, address, text, ADDR_HOST_TEXT_BYTES))
+        snprintf(text, ADDR_HOST_TEXT_BYTES, "unknown address");
+    return text;
+}
+
 char *addr_format(const struct io_addr *addr, char text[ADDR_TEXT_BYTES_MAX])
 {
     if (addr->sa.ss_family == AF_UNIX) {

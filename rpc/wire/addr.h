@@ -74,4 +74,8 @@ struct addr_host {
 
 struct addr_host addr_host_of(const struct io_remote *remote);
 
+/* Formats the host as "10.0.0.7", "::1", "uid 1000" or "unknown address". Returns `text`. */
+constexpr size_t ADDR_HOST_TEXT_BYTES = 48;
+char *addr_host_format(const struct addr_host *host, char text[static ADDR_HOST_TEXT_BYTES]);
+
 #endif

@@ -46,20 +46,6 @@ int64_t alerts_horizon(const struct trail_clock *clock, uint64_t wall_ms)
     return trail_revision_after(clock, wall_ms - min_u64(known_ms / 4, LONG_LIVED_MS));
 }
 
-static struct kv_range range_of(struct slice prefix, uint8_t end[INCIDENT_PREFIX_BYTES_MAX],
-                                int64_t revision)
-{
-    size_t size = prefix.size;
-    slice_copy(end, prefix);
-    while (size > 0 && prefix.data[size - 1] == UINT8_MAX)
-        size--;
-    if (size > 0)
-        end[size - 1]++;
-    return (struct kv_range){
-        .start = prefix, .end = slice_of(end, size), .end_is_open = size == 0, .revision = revision
-    };
-}
-
 /* Continues to count the long-lived keys. Returns true at the end, or once there are enough. */
 static bool survivors_count(struct alert_scope *s, const struct keyspace_read *read,
                             int64_t horizon, uint64_t enough)
@@ -69,7 +55,7 @@ static bool survivors_count(struct alert_scope *s, const struct keyspace_read *r
     struct kv_cursor *cursor = NULL;
     struct kv_record key;
     struct buffer resume = s->resume;
-    struct kv_range range = range_of(s->prefix, end, read->revision);
+    struct kv_range range = kv_range_of_prefix(s->prefix, end, read->revision);
     range.shows_deleted = true;
     if (resume.size > 0)
         range.start = buffer_slice(&resume);
@@ -154,7 +140,8 @@ void alerts_score(struct incidents *list, const struct keyspace_read *read)
         if ((--i)->jaccard_permille != INCIDENT_UNSCORED)
             continue;
         uint64_t deleted = min_u64(i->counts[INCIDENT_DELETIONS], i->counts[INCIDENT_KEYS]);
-        const struct kv_range range = range_of(extent_prefix(&i->extent), end, read->revision);
+        const struct kv_range range =
+            kv_range_of_prefix(extent_prefix(&i->extent), end, read->revision);
         if (deleted == 0)
             i->jaccard_permille = 1000;
         else if (counting.steps_left > 0 &&

@@ -46,6 +46,7 @@ void service_operations_repair(struct api_call *call, const ProtobufCMessage *re
 void service_operations_repairs(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_switchover(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_unfence(struct api_call *call, const ProtobufCMessage *request);
+void service_operations_usage(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_witness(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_base_backup(struct api_call *call, const ProtobufCMessage *request);

@@ -16,6 +16,19 @@ struct kv_cursor {
     struct kv_record last; /* the last result of kv_cursor_next, unmodified */
 };
 
+struct kv_range kv_range_of_prefix(struct slice prefix, uint8_t *end, int64_t revision)
+{
+    size_t size = prefix.size;
+    slice_copy(end, prefix);
+    while (size > 0 && prefix.data[size - 1] == UINT8_MAX)
+        size--;
+    if (size > 0)
+        end[size - 1]++;
+    return (struct kv_range){
+        .start = prefix, .end = slice_of(end, size), .end_is_open = size == 0, .revision = revision
+    };
+}
+
 enum kv_err kv_cursor_open(struct kv_view *view, const struct kv_range *range, struct arena *arena,
                            struct kv_cursor **ret_cursor)
 {
@@ -26,7 +39,7 @@ enum kv_err kv_cursor_open(struct kv_view *view, const struct kv_range *range, s
     c->shows_deleted = range->shows_deleted;
     c->at_end = false;
     c->last = (struct kv_record){ 0 };
-    enum kv_err err = kv_merge_open(&c->merge, view, &keys, range->revision, false);
+    enum kv_err err = kv_merge_open(&c->merge, view, &keys, range->revision, range->every_version);
     if (err != KV_OK)
         return err;
     c->segments = kv_merge_take_segments(&c->merge);
@@ -46,7 +59,7 @@ enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_recor
         bool took_a_step = keys == KV_DELETED_STRIDE || c->segments >= SEGMENTS_PER_STEP;
         if (!found || !key_interval_ends_after(&c->merge.keys, c->last.key))
             c->at_end = true;
-        else if (!c->last.tombstone || (c->shows_deleted && took_a_step))
+        else if (!c->last.tombstone || c->merge.every_version || (c->shows_deleted && took_a_step))
             break;
     }
     *ret_found = !c->at_end;

@@ -129,7 +129,13 @@ struct kv_range {
      * can count steps. Keys created after the revision count as deleted. Every deleted key of at
      * least KV_LONG_KEY_BYTES is returned. */
     bool shows_deleted;
+    /* Return all records up to the revision instead, tombstones included, and those of each key
+     * newest first. Some may be compacted but not yet removed. For cursors only. */
+    bool every_version;
 };
+
+/* Returns the range of the keys with this prefix. `end` must hold prefix.size bytes. */
+struct kv_range kv_range_of_prefix(struct slice prefix, uint8_t *end, int64_t revision);
 
 enum { KV_DELETED_STRIDE = 16, KV_LONG_KEY_BYTES = 2048 };
 
