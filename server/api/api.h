@@ -27,8 +27,8 @@
 
 struct backup_keys;
 struct role_manager;
+struct sketch;
 struct standby;
-struct traffic;
 
 struct api_options {
     struct io *io;
@@ -91,7 +91,7 @@ struct api {
     uint64_t views_refused; /* because all views were in use */
     struct slow_call slowest[SLOW_CALLS_MAX];
     uint64_t slow_calls;
-    struct traffic *traffic;
+    struct sketch *sketch; /* of the traffic (traffic.h) */
     struct log_limit slow_log_limit;
     struct api_redirect redirect;
     bool was_fenced; /* or a standby without its source, as of the last turn */
