@@ -17,4 +17,15 @@ static inline struct slice prefix_child(struct slice key, size_t parent_bytes)
     return key;
 }
 
+struct weighted_key {
+    struct slice key;
+    uint64_t weight; /* the sum must be below 2^62 */
+};
+
+/* Returns the longest prefix that has more than two thirds of the weight, or an empty slice. It
+ * ends in '/' or ':', since a generated name may share any number of digits with its neighbours.
+ * With `may_be_key`, it may also be a key that has that much weight by itself. The result points
+ * into one of the keys. Takes two passes over them for each of its components. */
+struct slice prefix_dominant(const struct weighted_key *keys, size_t count, bool may_be_key);
+
 #endif

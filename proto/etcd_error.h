@@ -107,6 +107,11 @@
       "holdfast: too many keys to compare in a transaction that writes")                          \
     X(ETCD_E_TXN_OVERLAP, GRPC_INVALID_ARGUMENT,                                                  \
       "holdfast: too many overlapping ranges to compare or delete in a transaction that writes")  \
+    X(ETCD_E_QUOTA, GRPC_RESOURCE_EXHAUSTED, "holdfast: prefix quota exceeded")                   \
+    X(ETCD_E_QUOTA_PREFIX, GRPC_INVALID_ARGUMENT,                                                 \
+      "holdfast: the prefix of a quota must have 1 to 256 bytes")                                 \
+    X(ETCD_E_TOO_MANY_QUOTAS, GRPC_FAILED_PRECONDITION,                                           \
+      "holdfast: a cluster can have at most 1000 quotas; remove one first")                       \
     X(ETCD_E_CORRUPT, GRPC_DATA_LOSS, "etcdserver: corrupt cluster")                              \
     X(ETCD_E_NO_AUDIT, GRPC_UNAVAILABLE, "etcdserver: the audit log cannot be written")           \
     X(ETCD_E_ROOT_USER_NOT_EXIST, GRPC_FAILED_PRECONDITION,                                       \

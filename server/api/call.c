@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/escape.h"
 #include "base/reclaim.h"
 #include "proto/pb_arena.h"
 #include "proto/pb_pack.h"
@@ -355,6 +356,17 @@ void api_call_finish(struct api_call *call, enum etcd_error error)
         finish_login(call, error);
     else
         grpc_call_finish(call->grpc, etcd_error_status(error), etcd_error_text(error));
+}
+
+void api_call_finish_over_quota(struct api_call *call, struct slice prefix)
+{
+    char text[512]; /* a long binary prefix is truncated */
+    struct buffer out = buffer_text(text, sizeof text);
+    buffer_add_format(&out, "%s: ", etcd_error_text(ETCD_E_QUOTA));
+    escape_terminal(&out, prefix);
+    call_release(call);
+    call->audit.error = ETCD_E_QUOTA;
+    grpc_call_finish(call->grpc, etcd_error_status(ETCD_E_QUOTA), text);
 }
 
 void api_call_abort(struct api_call *call, enum etcd_error error)

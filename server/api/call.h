@@ -134,6 +134,9 @@ uint8_t *api_call_reserve(struct api_call *call, size_t size);
  * reading from the client's connection. */
 void api_call_finish(struct api_call *call, enum etcd_error error);
 
+/* Finishes the call with ETCD_E_QUOTA, and names the prefix. */
+void api_call_finish_over_quota(struct api_call *call, struct slice prefix);
+
 /* Aborts a call that its handler has retained: runs on_cancel and sends the error. */
 void api_call_abort(struct api_call *call, enum etcd_error error);
 

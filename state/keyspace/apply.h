@@ -40,7 +40,8 @@ struct keyspace_write {
     uint64_t wall_ms;        /* of the entry; only for the trail (trail.h) */
     uint64_t auth_epoch;     /* at which the user was checked; 0: proposed by a member */
     uint64_t password_epoch; /* of the user's token; 0: no token */
-    bool has_no_space;       /* a NOSPACE alarm is active */
+    bool has_no_space;       /* a NOSPACE alarm is active, for all keys */
+    bool is_full; /* one is, for all keys or for some, and the level has the rules of quota.h */
     bool allows_background;  /* a large delete may become a background delete */
     /* From etcd's log. It must have the same effect as on a member that found it in etcd's
      * database, so our own limits do not apply, and rows get no fields that etcd lacks. */
@@ -50,6 +51,7 @@ struct keyspace_write {
     bool skips_hash;          /* the changes are not added to the hash one by one */
     bool is_compressed;       /* the command is; see compressed.h */
     struct slice plain_value; /* from the reply */
+    struct slice full_prefix; /* that has refused a put */
     uint32_t sub;             /* key changes so far */
     int64_t revision;         /* of these changes: the previous revision plus 1 */
 };
@@ -100,6 +102,11 @@ keyspace_apply_fn keyspace_apply_lease_checkpoint;
 keyspace_apply_fn keyspace_apply_auth; /* auth.c */
 keyspace_apply_fn keyspace_apply_token_key;
 keyspace_apply_fn keyspace_apply_replay; /* migration.c */
+keyspace_apply_fn keyspace_apply_quota_set; /* quota.c */
+keyspace_apply_fn keyspace_apply_quota_verdicts;
+
+/* Call when the NOSPACE alarm has ended. */
+enum keyspace_err keyspace_scopes_clear(struct keyspace_write *w) MUST_USE;
 
 /* Starts the history of a restored cluster by closing the range of auth revisions (auth.h). A
  * nonzero bump_revisions is added to the revision and marks all history as compacted. */

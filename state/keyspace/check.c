@@ -487,6 +487,8 @@ enum etcd_error check_command(const Holdfastpb__Command *command, struct arena *
     case HOLDFASTPB__COMMAND__COMMAND_FENCE:
     case HOLDFASTPB__COMMAND__COMMAND_UNFENCE:
     case HOLDFASTPB__COMMAND__COMMAND_INCIDENT:
+    case HOLDFASTPB__COMMAND__COMMAND_QUOTA_SET: /* apply validates these two */
+    case HOLDFASTPB__COMMAND__COMMAND_QUOTA_VERDICTS:
     case HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY:
         return ETCD_OK;
     case HOLDFASTPB__COMMAND__COMMAND_AUTH:

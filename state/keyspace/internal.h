@@ -4,6 +4,7 @@
 
 #include "state/keyspace/apply.h"
 #include "state/keyspace/background_delete.h"
+#include "state/keyspace/growth.h"
 #include "state/keyspace/lease_writers.h"
 #include "state/keyspace/migration.h"
 #include "state/keyspace/trail.h"
@@ -44,6 +45,8 @@ struct keyspace {
     struct keyspace_slices slices;
     struct keyspace_counts counts;
     struct trail *trail;
+    struct quotas *quotas;
+    struct growth *growth;
     struct background_delete background_delete;
     /* The progress of the entry being applied. */
     struct arena scratch; /* of one slice */
@@ -119,6 +122,22 @@ enum keyspace_err keyspace_auth_range_begin(struct keyspace_write *w, uint64_t r
 enum keyspace_err keyspace_lease_move(struct keyspace_write *w, struct slice key, int64_t from,
                                       int64_t to) MUST_USE;
 
+/* Whether an alarm for all keys refuses a Put, or a Txn that has one (quota_check.c). */
+bool keyspace_lacks_space(const struct keyspace_write *w, const ProtobufCMessage *request);
+
+/* Checks whether the prefixes that cover the put allow it. */
+enum keyspace_err keyspace_quota_check(struct keyspace_write *w, const Etcdserverpb__PutRequest *r,
+                                       enum etcd_error *ret_error) MUST_USE;
+
+/* Account for a change that has been made. `prev` is NULL for a new key. */
+void keyspace_quota_on_put(struct keyspace_write *w, const Etcdserverpb__PutRequest *r,
+                           uint32_t value_bytes, const struct kv_record *prev);
+void keyspace_quota_on_delete(struct keyspace_write *w, struct slice key, uint32_t value_bytes);
+
+/* Call at the end of an entry that puts keys, since it may write each row only once. */
+enum keyspace_err keyspace_quotas_save(struct keyspace_write *w) MUST_USE;
+
+keyspace_load_fn keyspace_quota_load;
 keyspace_load_fn keyspace_auth_load;
 keyspace_load_fn keyspace_token_key_load;
 keyspace_load_fn keyspace_compacted_at_0_load;

@@ -27,6 +27,7 @@ enum keyspace_err keyspace_open(struct keyspace **ret_ks, struct kv *kv,
         { KEYSPACE_TABLE_TOKEN_KEYS, keyspace_token_key_load },
         { KEYSPACE_TABLE_COMPACTED_AT_0, keyspace_compacted_at_0_load },
         { KEYSPACE_TABLE_MIGRATION, keyspace_migration_load },
+        { KEYSPACE_TABLE_QUOTAS, keyspace_quota_load },
         { 0 },
     };
     struct keyspace *ks = calloc(1, sizeof *ks);
@@ -46,8 +47,11 @@ enum keyspace_err keyspace_open(struct keyspace **ret_ks, struct kv *kv,
     struct hash_seed seed = kv_hash_seed_new(kv);
     ks->lease_writers = lease_writers_new(seed, kv_hash_seed_new(kv));
     ks->trail = calloc(1, sizeof *ks->trail);
-    enum keyspace_err err =
-        ks->trail && ks->users && ks->lease_writers ? KEYSPACE_OK : KEYSPACE_E_NOMEM;
+    ks->quotas = calloc(1, sizeof *ks->quotas);
+    ks->growth = calloc(1, sizeof *ks->growth);
+    enum keyspace_err err = ks->trail && ks->quotas && ks->growth && ks->users && ks->lease_writers
+                                ? KEYSPACE_OK
+                                : KEYSPACE_E_NOMEM;
     if (err == KEYSPACE_OK && loads_tables)
         err = keyspace_tables_load(kv, loaders, ks);
     if (err != KEYSPACE_OK) {
@@ -62,6 +66,8 @@ static void contents_free(struct keyspace *ks)
 {
     ASSERT(!ks->view);
     free(ks->trail);
+    free(ks->quotas);
+    free(ks->growth);
     users_close(ks->users);
     lease_writers_free(ks->lease_writers);
     arena_done(&ks->scratch);
@@ -82,6 +88,7 @@ void keyspace_close(struct keyspace *ks)
 void keyspace_replace(struct keyspace *ks, struct keyspace *from)
 {
     from->slices = ks->slices;
+    from->growth->quota_bytes = ks->growth->quota_bytes;
     contents_free(ks);
     *ks = *from;
     users_move_auth(ks->users, &ks->auth);

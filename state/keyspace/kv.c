@@ -49,14 +49,14 @@ enum keyspace_err keyspace_check_put(struct keyspace_write *w, const Etcdserverp
         }
     }
     if (!r->ignore_value && !r->ignore_lease)
-        return KEYSPACE_OK;
+        return keyspace_quota_check(w, r, ret_error);
     struct kv_record prev;
     bool found;
     enum keyspace_err err =
         keyspace_get(w, slice_of_pb(r->key), false, &w->ks->scratch, &prev, &found);
     if (err == KEYSPACE_OK && !found)
         *ret_error = ETCD_E_KEY_NOT_FOUND;
-    return err;
+    return err == KEYSPACE_OK && found ? keyspace_quota_check(w, r, ret_error) : err;
 }
 
 /* Copies a record into a reply. The view may be closed before the reply is sent, and a multi-chunk
@@ -114,6 +114,8 @@ enum keyspace_err keyspace_put(struct keyspace_write *w, const Etcdserverpb__Put
         trail_stamp(w->ks->trail, w->revision, w->wall_ms, w->user);
     else
         trail_tick(w->ks->trail, w->revision, w->wall_ms);
+    keyspace_quota_on_put(w, r, record.value_bytes, found ? &prev : NULL);
+    growth_add(w->ks->growth, &record);
     w->ks->counts.puts++;
     w->ks->counts.put_bytes += record.key.size + record.value_bytes;
     if (record.compressed.size > 0)
@@ -175,6 +177,7 @@ static enum keyspace_err delete_one(struct keyspace_write *w, struct kv_cursor *
     if (err != KEYSPACE_OK)
         return err;
     state->deleted++;
+    keyspace_quota_on_delete(w, found->key, found->value_bytes);
     return keyspace_lease_move(w, found->key, found->lease, 0);
 }
 
@@ -303,6 +306,14 @@ static void values_prepare(struct keyspace_write *w, const Holdfastpb__Command *
         w->plain_value = reply->plain_value;
 }
 
+static enum keyspace_err puts_end(struct keyspace_write *w, struct command_reply *reply)
+{
+    if (reply && reply->error == ETCD_E_QUOTA &&
+        !arena_copy(reply->arena, w->full_prefix, &reply->full_prefix))
+        reply->full_prefix = slice_of(NULL, 0);
+    return keyspace_quotas_save(w);
+}
+
 enum keyspace_err keyspace_apply_put(struct keyspace_write *w, const Holdfastpb__Command *command,
                                      struct command_reply *reply)
 {
@@ -310,13 +321,13 @@ enum keyspace_err keyspace_apply_put(struct keyspace_write *w, const Holdfastpb_
     enum etcd_error error = ETCD_E_NO_SPACE;
     enum keyspace_err err = KEYSPACE_OK;
     values_prepare(w, command, reply);
-    if (!w->has_no_space)
+    if (!keyspace_lacks_space(w, &r->base))
         err = keyspace_check_put(w, r, &error);
     if (err == KEYSPACE_OK && error == ETCD_OK)
         err = keyspace_put(w, r, reply ? reply->arena : NULL, reply ? &reply->put : NULL);
     if (reply)
         reply->error = error != ETCD_OK ? error : reply->put ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
-    return err;
+    return err == KEYSPACE_OK ? puts_end(w, reply) : err;
 }
 
 static void hash_add_count(struct keyspace *ks, int64_t deleted)
@@ -355,7 +366,7 @@ enum keyspace_err keyspace_apply_txn(struct keyspace_write *w, const Holdfastpb_
     enum etcd_error error = ETCD_OK;
     enum keyspace_err err = KEYSPACE_OK;
     values_prepare(w, command, reply);
-    if (w->has_no_space && txn_has_put(r))
+    if (keyspace_lacks_space(w, &r->base) && txn_has_put(r))
         error = ETCD_E_NO_SPACE;
     else
         err = keyspace_txn(w, r, reply, &error);
@@ -363,7 +374,7 @@ enum keyspace_err keyspace_apply_txn(struct keyspace_write *w, const Holdfastpb_
         return err;
     if (reply)
         reply->error = error != ETCD_OK ? error : reply->txn ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
-    return err;
+    return err == KEYSPACE_OK ? puts_end(w, reply) : err;
 }
 
 /* As in etcd, a compaction at revision 0 succeeds once, although it removes nothing. The compact

@@ -157,6 +157,7 @@ static enum keyspace_err attached_delete(struct keyspace_write *w, int64_t lease
     if (err == KEYSPACE_OK && found) {
         struct kv_record tombstone = { .key = key, .tombstone = true };
         err = keyspace_write_record(w, &tombstone);
+        keyspace_quota_on_delete(w, key, record.value_bytes);
     }
     if (err == KEYSPACE_OK)
         err = key_detach(w, lease, key);

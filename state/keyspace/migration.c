@@ -69,7 +69,7 @@ static enum etcd_error step_check(const struct keyspace_write *w, const Holdfast
     if (r->step_case == HOLDFASTPB__REPLAY__STEP_CUTOVER) {
         if (r->revision != w->ks->state.revision)
             return ETCD_E_NOT_NEXT_REVISION;
-        return w->has_no_space ? ETCD_E_NO_SPACE : ETCD_OK;
+        return w->has_no_space || w->is_full ? ETCD_E_NO_SPACE : ETCD_OK;
     }
     if (r->step_case == HOLDFASTPB__REPLAY__STEP_TXN && r->revision != w->revision)
         return ETCD_E_NOT_NEXT_REVISION;

@@ -17,12 +17,14 @@ struct command_reply {
     enum etcd_error error;
     struct deferred_ops deferred; /* operations of `txn` or `delete_range` that lack their values */
     int64_t revoke_revision;      /* the revision right after a lease revocation */
+    struct slice full_prefix;     /* with ETCD_E_QUOTA; in the arena, or empty if that is full */
     union {
         Etcdserverpb__PutResponse *put;
         Etcdserverpb__DeleteRangeResponse *delete_range;
         Etcdserverpb__TxnResponse *txn;
         Etcdserverpb__CompactionResponse *compaction;
         struct keyspace_lease lease; /* the lease that was granted */
+        bool quota_existed;
         struct {
             uint64_t member;
             uint32_t type; /* 0: none */

@@ -30,6 +30,7 @@ enum keyspace_table {
     KEYSPACE_TABLE_TOKEN_KEYS = 8,
     KEYSPACE_TABLE_COMPACTED_AT_0 = 9, /* one empty row, or none (kv.c) */
     KEYSPACE_TABLE_MIGRATION = 12,     /* one row, or none (migration.c) */
+    KEYSPACE_TABLE_QUOTAS = 16,
 };
 
 enum { KEYSPACE_ROW_KEY_BYTES_MAX = KV_ROW_KEY_BYTES_MAX - 1 };

@@ -22,6 +22,10 @@ const char *machine_alarm_name(enum machine_alarm_type type)
         return "MOVED";
     case MACHINE_ALARM_READONLY:
         return "READONLY";
+    case MACHINE_ALARM_FULL:
+        return "FULL";
+    case MACHINE_ALARM_MARGIN:
+        return "MARGIN";
     }
     return "UNKNOWN";
 }
@@ -52,6 +56,26 @@ bool machine_alarm_is_on(const struct machine_alarms *alarms, uint64_t member,
             return true;
     }
     return false;
+}
+
+bool machine_alarm_is_full(const struct machine_alarms *alarms, uint64_t member)
+{
+    return machine_alarm_is_on(alarms, member, MACHINE_ALARM_NOSPACE) ||
+           machine_alarm_is_on(alarms, member, MACHINE_ALARM_FULL);
+}
+
+struct machine_alarms machine_alarms_shown(const struct machine_alarms *alarms)
+{
+    struct machine_alarms shown = {};
+    for (uint32_t i = 0; i < alarms->count; i++) {
+        struct machine_alarm alarm = alarms->items[i];
+        if (alarm.type == MACHINE_ALARM_FULL &&
+            !machine_alarm_is_on(alarms, alarm.member, MACHINE_ALARM_NOSPACE))
+            alarm.type = MACHINE_ALARM_NOSPACE;
+        if (machine_alarm_is_shown(alarm.type))
+            shown.items[shown.count++] = alarm;
+    }
+    return shown;
 }
 
 static struct slice key_make(uint8_t bytes[KEY_BYTES], const struct machine_alarm *alarm)
@@ -95,7 +119,38 @@ static enum machine_err alarm_clear(struct machine_write *w, uint32_t i)
     uint8_t key[KEY_BYTES];
     alarms->count--;
     memmove(&alarms->items[i], &alarms->items[i + 1], (alarms->count - i) * sizeof alarm);
-    return machine_row_remove(w, MACHINE_TABLE_ALARMS, key_make(key, &alarm));
+    enum machine_err err = machine_row_remove(w, MACHINE_TABLE_ALARMS, key_make(key, &alarm));
+    return err == MACHINE_OK && !machine_alarm_is_full(alarms, 0) ? machine_scopes_clear(w) : err;
+}
+
+/* Clears the alarm that clients see as the member's NOSPACE, in any of its forms. */
+static enum machine_err no_space_clear(struct machine_write *w, uint64_t member,
+                                       struct command_reply *reply)
+{
+    static const enum machine_alarm_type types[] = { MACHINE_ALARM_NOSPACE, MACHINE_ALARM_FULL,
+                                                     MACHINE_ALARM_MARGIN };
+    enum machine_err err = MACHINE_OK;
+    for (size_t t = 0; t < sizeof types / sizeof *types && err == MACHINE_OK; t++) {
+        bool is_on;
+        uint32_t i = alarm_find(&w->m->alarms, &(struct machine_alarm){ member, types[t] }, &is_on);
+        if (is_on)
+            err = alarm_clear(w, i);
+        if (is_on && reply) {
+            reply->alarm.member = member;
+            reply->alarm.type = MACHINE_ALARM_NOSPACE;
+        }
+    }
+    return err;
+}
+
+static bool is_known(const struct machine *m, const struct machine_alarm *alarm)
+{
+    if (alarm->type == MACHINE_ALARM_FULL)
+        return m->state.feature_level >= MACHINE_LEVEL_1_0;
+    if (alarm->type == MACHINE_ALARM_MARGIN) /* nothing would clear it without the other */
+        return machine_alarm_is_on(&m->alarms, alarm->member, MACHINE_ALARM_FULL);
+    return alarm->type == MACHINE_ALARM_NOSPACE || alarm->type == MACHINE_ALARM_CORRUPT ||
+           alarm->type == MACHINE_ALARM_DISK || alarm->type == MACHINE_ALARM_READONLY;
 }
 
 enum machine_err machine_alarm_raise_moved(struct machine_write *w, uint64_t member)
@@ -135,12 +190,13 @@ enum machine_err machine_apply_alarm(struct machine_write *w, const Holdfastpb__
     const Holdfastpb__AlarmChange *r = command->alarm;
     if (r->type == MACHINE_ALARM_MOVED)
         return moved_change(w, r, reply);
+    if (r->type == MACHINE_ALARM_NOSPACE && !r->is_on)
+        return no_space_clear(w, r->member_id, reply);
     struct machine_alarm alarm = { r->member_id, (enum machine_alarm_type)r->type };
-    bool is_known = r->type == MACHINE_ALARM_NOSPACE || r->type == MACHINE_ALARM_CORRUPT ||
-                    r->type == MACHINE_ALARM_DISK || r->type == MACHINE_ALARM_READONLY;
     /* The command may have been proposed before the member's removal was applied. Nothing would
      * ever clear such an alarm. */
-    bool may_raise = is_known && !membership_is_removed(w->m->membership, alarm.member);
+    bool may_raise =
+        is_known(w->m, &alarm) && !membership_is_removed(w->m->membership, alarm.member);
     struct machine_alarms *alarms = &w->m->alarms;
     bool is_on;
     uint32_t i = alarm_find(alarms, &alarm, &is_on);

@@ -3,6 +3,9 @@
  * As in etcd, an alarm has a member and a type:
  *   - NOSPACE on any member makes the whole cluster reject requests that need space: puts,
  *     transactions with a put in either branch, and lease grants.
+ *   - FULL means that the member's store has reached its quota, and is using the margin above it.
+ *     Only the prefixes that the leader names reject writes (state/keyspace/quota.h). Clients see
+ *     it as NOSPACE, and clearing a member's NOSPACE clears its FULL and MARGIN too.
  *   - CORRUPT makes that member reject its clients (server/api). The other members have the correct
  *     state and continue.
  *   - MOVED on any member means that the cluster is fenced (succession.h).
@@ -30,6 +33,9 @@ enum machine_alarm_type {
         100, /* not in etcd, hidden from clients: the member's disk is nearly full */
     MACHINE_ALARM_MOVED = 101,    /* not in etcd */
     MACHINE_ALARM_READONLY = 102, /* not in etcd */
+    /* These need MACHINE_LEVEL_1_0. */
+    MACHINE_ALARM_FULL = 103,
+    MACHINE_ALARM_MARGIN = 104, /* hidden from clients: half of the member's margin is used */
 };
 
 enum { MACHINE_ALARMS_MAX = 64, MACHINE_ALARM_COMMAND_BYTES_MAX = 32 };
@@ -56,6 +62,12 @@ static inline bool machine_alarm_is_shown(enum machine_alarm_type type)
 /* A `member` of 0 matches any member. */
 bool machine_alarm_is_on(const struct machine_alarms *alarms, uint64_t member,
                          enum machine_alarm_type type);
+
+/* Whether clients see a NOSPACE alarm, be it for all keys or only for some. */
+bool machine_alarm_is_full(const struct machine_alarms *alarms, uint64_t member);
+
+/* Returns the alarms as clients see them. */
+struct machine_alarms machine_alarms_shown(const struct machine_alarms *alarms);
 
 /* Encodes the command that raises or clears the alarm. */
 struct slice machine_alarm_command(const struct machine_alarm *alarm, bool is_on,

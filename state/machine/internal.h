@@ -72,6 +72,8 @@ enum machine_err machine_row_put(struct machine_write *w, enum machine_table tab
 enum machine_err machine_row_remove(struct machine_write *w, enum machine_table table,
                                     struct slice key) MUST_USE;
 
+enum machine_err machine_scopes_clear(struct machine_write *w) MUST_USE; /* keyspace_scopes_clear */
+
 /* Executes a cluster-wide command in a single slice, except for a repair; reply may be NULL. */
 typedef enum machine_err machine_apply_fn(struct machine_write *w,
                                           const Holdfastpb__Command *command,

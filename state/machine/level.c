@@ -7,5 +7,8 @@ uint32_t machine_level_max(void)
 
 uint32_t machine_level_needed(Holdfastpb__Command__CommandCase command)
 {
-    return command == HOLDFASTPB__COMMAND__COMMAND_REPAIR ? MACHINE_LEVEL_1_0 : MACHINE_LEVEL_FIRST;
+    bool is_new = command == HOLDFASTPB__COMMAND__COMMAND_REPAIR ||
+                  command == HOLDFASTPB__COMMAND__COMMAND_QUOTA_SET ||
+                  command == HOLDFASTPB__COMMAND__COMMAND_QUOTA_VERDICTS;
+    return is_new ? MACHINE_LEVEL_1_0 : MACHINE_LEVEL_FIRST;
 }

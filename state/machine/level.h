@@ -15,7 +15,7 @@
 #include "command.pb-c.h"
 
 constexpr uint32_t MACHINE_LEVEL_FIRST = 1; /* the only one of 1.0.0-rc.2 */
-constexpr uint32_t MACHINE_LEVEL_1_0 = 2;   /* adds the repair command */
+constexpr uint32_t MACHINE_LEVEL_1_0 = 2;   /* adds repairs, quotas and scoped NOSPACE */
 
 uint32_t machine_level_max(void);
 

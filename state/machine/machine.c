@@ -209,6 +209,11 @@ enum machine_err machine_row_remove(struct machine_write *w, enum machine_table 
     return row_write(w, table, key, (struct kv_record){ .tombstone = true });
 }
 
+enum machine_err machine_scopes_clear(struct machine_write *w)
+{
+    return err_of(keyspace_scopes_clear(&w->entry));
+}
+
 /* ---- the pending entry ---- */
 
 static bool pending_is_incomplete(const struct pending_entry *p)
@@ -432,6 +437,8 @@ static const struct {
                                                 .apply_cluster = machine_apply_incident },
     [HOLDFASTPB__COMMAND__COMMAND_REPAIR] = { ACCESS_ADMIN, .is_write = true,
                                               .apply_cluster = apply_repair },
+    [HOLDFASTPB__COMMAND__COMMAND_QUOTA_SET] = { ACCESS_ADMIN, keyspace_apply_quota_set, true },
+    [HOLDFASTPB__COMMAND__COMMAND_QUOTA_VERDICTS] = { ACCESS_ADMIN, keyspace_apply_quota_verdicts },
 };
 
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
@@ -479,6 +486,7 @@ bool machine_is_routine(struct slice payload)
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE:
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT:
     case HOLDFASTPB__COMMAND__COMMAND_REPLICATION_SLOT:
+    case HOLDFASTPB__COMMAND__COMMAND_QUOTA_VERDICTS:
         return true;
     default:
         return false;
@@ -590,6 +598,8 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
             .auth_epoch = header->auth_revision,
             .password_epoch = header->password_epoch,
             .has_no_space = machine_alarm_is_on(&m->alarms, 0, MACHINE_ALARM_NOSPACE),
+            .is_full = m->alarms.count > 0 && m->state.feature_level >= MACHINE_LEVEL_1_0 &&
+                       machine_alarm_is_full(&m->alarms, 0),
             .allows_background = p->phase == PENDING_NONE && !is_translated,
             .is_translated = is_translated,
         },

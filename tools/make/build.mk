@@ -152,7 +152,7 @@ $(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h: proto/%.proto
 	$(Q)protoc -I proto --c_out=$(B)/gen $(notdir $<)
 
 # The messages of the client API, as gRPC reflection serves them.
-API_PROTOS := auth cluster election health lease lock maintenance incident operations reflection rpc usage watch
+API_PROTOS := auth cluster election health lease lock maintenance incident operations quota reflection rpc usage watch
 
 $(B)/gen/api.binpb: $(PROTOS) tools/make/build.mk
 	@mkdir -p $(@D)
