@@ -603,6 +603,11 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
                                 set_arguments(o, argc, argv, error)) ||
         !options_read_override(o, error))
         return false;
+    return options_validate(o, error);
+}
+
+bool options_validate(struct options *o, struct error *error)
+{
     read_bcrypt_cost(o);
     normalise(o);
     return read_discovery(o, error) && set_derived_defaults(o, error) && check(o, error) &&
@@ -618,13 +623,23 @@ bool options_load(struct options *o, const char *path, struct error *error)
            options_read_override(o, error) && set_derived_defaults(o, error);
 }
 
-bool options_load_text(struct options *o, const char *origin, struct slice text,
-                       struct error *error)
+bool options_parse_text(struct options *o, const char *origin, struct slice text,
+                        struct error *error)
 {
     *o = (struct options){ 0 };
     arena_init(&o->texts, OPTIONS_VALUE_BYTES_MAX);
-    return set_defaults(o, error) && options_read_text(o, origin, text, error) &&
-           set_derived_defaults(o, error);
+    return set_defaults(o, error) && options_read_text(o, origin, text, error);
+}
+
+bool options_load_text(struct options *o, const char *origin, struct slice text,
+                       struct error *error)
+{
+    return options_parse_text(o, origin, text, error) && set_derived_defaults(o, error);
+}
+
+const struct flag *options_flag_find(const char *name)
+{
+    return flags_find(&options_flags, slice_of_text(name));
 }
 
 void options_done(struct options *o)

@@ -205,7 +205,15 @@ bool options_load(struct options *o, const char *path, struct error *error) MUST
 /* Likewise for the text of such a file. `origin` names it in messages. Ignores any override. */
 bool options_load_text(struct options *o, const char *origin, struct slice text,
                        struct error *error) MUST_USE;
+/* The two halves of options_parse, for a tool that checks another machine's configuration. In
+ * between, it may replace the paths of that machine: the second half reads root_password_file, and
+ * measures the disk of data_dir. */
+bool options_parse_text(struct options *o, const char *origin, struct slice text,
+                        struct error *error) MUST_USE;
+bool options_validate(struct options *o, struct error *error) MUST_USE;
 void options_done(struct options *o);
+
+const struct flag *options_flag_find(const char *name); /* NULL: there is none */
 
 /* Returns false if there are unsafe settings, with all of them in `error`. */
 bool options_are_safe(const struct options *o, struct error *error) MUST_USE;
