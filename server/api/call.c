@@ -15,6 +15,7 @@
 #include "server/api/connection.h"
 #include "server/api/job.h"
 #include "server/api/slow.h"
+#include "server/api/traffic.h"
 
 static void call_release(struct api_call *call)
 {
@@ -127,8 +128,10 @@ static void on_end(void *owner, const struct grpc_call *grpc, enum grpc_status s
                    uint64_t took_us)
 {
     struct api *api = owner;
-    if (took_us >= SLOW_CALL_US_MIN)
-        slow_report(api, grpc, status, took_us);
+    const struct api_call *call = grpc_call_owner(grpc);
+    bool is_slow = took_us >= SLOW_CALL_US_MIN && slow_report(api, grpc, status, took_us);
+    if (call && call->request)
+        traffic_count_call(call, is_slow);
     if (api->options.audit)
         api_audit_end(api, grpc, status, took_us);
 }

@@ -141,12 +141,12 @@ static bool is_over(uint64_t ms, uint64_t max_ms)
     return max_ms != 0 && ms >= max_ms;
 }
 
-void slow_report(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
+bool slow_report(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
                  uint64_t took_us)
 {
     const struct api_call *call = grpc_call_owner(grpc);
     if (!call || !call->request)
-        return;
+        return false;
     uint64_t now_ms = io_now_ms(api->options.io);
     struct slow_call slow = {
         .at_ms = now_ms,
@@ -167,7 +167,8 @@ void slow_report(struct api *api, const struct grpc_call *grpc, enum grpc_status
     uint64_t work_ms = took_ms > waited_ms ? took_ms - waited_ms : 0;
     if (!is_over(took_ms, api->options.slow_request_ms) &&
         !is_over(work_ms, api->options.slow_work_ms))
-        return;
+        return false;
     api->slow_calls++;
     log_call(api, call, &slow);
+    return true;
 }

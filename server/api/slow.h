@@ -26,8 +26,9 @@ struct slow_call {
     enum grpc_status status;
 };
 
-/* Reports a finished call that took at least SLOW_CALL_US_MIN. */
-void slow_report(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
+/* Reports a finished call that took at least SLOW_CALL_US_MIN. Returns whether it was slow
+ * enough to be logged. */
+bool slow_report(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
                  uint64_t took_us);
 
 /* Bracket the call's wait for other members. */

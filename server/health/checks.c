@@ -24,7 +24,6 @@ enum {
     ELECTIONS_MAX = 4,
     ELECTIONS_WINDOW_MS = 15 * 60 * 1000,
     DISK_FREE_BYTES_MIN = 2000 * 1000 * 1000,
-    QUOTA_WARNING_PERCENT = 80,
     DAY_MS = 24 * 3600 * 1000,
 };
 
@@ -82,8 +81,6 @@ static void check_alarms(const struct check *c)
         const char *message;
         const char *fix;
     } alarms[] = {
-        { "holdfast_alarm_nospace", true, "NOSPACE: the cluster rejects puts",
-          "Delete keys and compact, or add capacity (runbook: HoldfastNoSpace)." },
         { "holdfast_alarm_moved", true, "the cluster is fenced by a failover or migration",
           "Point clients at the new cluster (runbook: HoldfastMoved)." },
         { "holdfast_state_differs", false, "CORRUPT: its data differs from another member's",
@@ -99,6 +96,7 @@ static void check_alarms(const struct check *c)
           "Make the audit log writable (runbook: HoldfastAuditFails)." },
     };
     const struct health *h = c->health;
+    health_check_nospace(c);
     for (size_t i = 0; i < sizeof alarms / sizeof alarms[0]; i++) {
         for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
             if (!health_is_set(m, alarms[i].statistic))
@@ -179,7 +177,7 @@ static void check_clocks(const struct check *c)
     health_note(c, HEALTH_OK, "", "the clocks differ by at most %" PRId64 " ms", skew_ms_max);
 }
 
-/* ---- disk and quota ---- */
+/* ---- disks ---- */
 
 static int compare_latencies(const void *a, const void *b)
 {
@@ -251,37 +249,6 @@ static void check_disk_space(const struct check *c)
     }
     number_format_size(size, least_bytes);
     health_note(c, HEALTH_OK, "", "each member has at least %s free", size);
-}
-
-static void check_quota(const struct check *c)
-{
-    const struct health *h = c->health;
-    uint64_t worst_percent = 0;
-    bool has_quota = false;
-    for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
-        uint64_t quota_bytes =
-            m->report ? health_statistic(m->report, "etcd_server_quota_backend_bytes") : 0;
-        if (quota_bytes == 0)
-            continue;
-        uint64_t percent = health_statistic(m->report, "etcd_mvcc_db_total_size_in_use_in_bytes") *
-                           100 / quota_bytes;
-        char size[NUMBER_SIZE_TEXT_BYTES];
-        number_format_size(size, quota_bytes);
-        has_quota = true;
-        worst_percent = max_u64(worst_percent, percent);
-        /* The alarm is raised by a write that would not fit, so usage may stay below 100%. */
-        bool is_full = percent >= 100 || health_is_set(m, "holdfast_alarm_nospace");
-        if (percent >= QUOTA_WARNING_PERCENT)
-            health_note(c, is_full ? HEALTH_FAILED : HEALTH_WARNING,
-                        "Delete keys and compact, or raise --quota-backend-bytes (runbook: "
-                        "HoldfastStoreFillsUp).",
-                        "%s uses %" PRIu64 "%% of its quota of %s", m->name, percent, size);
-    }
-    if (has_quota)
-        health_note(c, HEALTH_OK, "", "the fullest member uses %" PRIu64 "%% of its quota",
-                    worst_percent);
-    else
-        health_note(c, HEALTH_OK, "", "no quota is set");
 }
 
 /* ---- performance ---- */
@@ -551,7 +518,7 @@ void health_run_checks(struct check *c)
         { "clock-skew", check_clocks, true },
         { "disk-latency", check_disk_latency, true },
         { "disk-space", check_disk_space, true },
-        { "quota", check_quota, true },
+        { "quota", health_check_quota, true },
         { "performance", check_performance, true },
         { "certificates", health_check_certificates, true },
         { "backups", check_backups, true },

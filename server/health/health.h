@@ -7,6 +7,7 @@
  *
  * Findings go into the support bundle, so their text is built only from constants, numbers, and the
  * nodes' names, addresses, zones and versions. It never quotes an error, which may contain a URL.
+ * Prefixes and users are only in a finding's `detail`, which the bundle omits.
  *
  * Owner:    the caller. The assessment points into the reports, and is too large for a stack.
  * Thread:   any; no state, clock or I/O.
@@ -19,6 +20,7 @@
 #include "operations.pb-c.h"
 #include "proto/readiness.h"
 #include "raft/types.h"
+#include "server/health/flows.h"
 
 enum {
     HEALTH_MEMBERS_MAX = RAFT_MEMBERS_MAX,
@@ -27,6 +29,7 @@ enum {
     HEALTH_FINDINGS_MAX = 32 * HEALTH_MEMBERS_MAX,
     HEALTH_NAME_BYTES = 64,
     HEALTH_TEXT_BYTES = 256,
+    HEALTH_DETAIL_BYTES = 1024,
     HEALTH_CELL_BYTES = 32,
     HEALTH_HISTORY_MS = 5 * 60 * 1000, /* of samples that a report should have */
 };
@@ -150,8 +153,15 @@ struct health_finding {
     const char *check;
     enum health_status status;
     char message[HEALTH_TEXT_BYTES];
+    const char *detail;            /* sentences that name the culprit; NULL: none */
     const char *fix;               /* empty for HEALTH_OK */
     char alert[HEALTH_NAME_BYTES]; /* its section of the runbook; "": it is only advice */
+};
+
+/* A summary of flows.h, with space to merge another into it. */
+struct health_flows {
+    struct flow items[2 * FLOWS_MAX];
+    size_t count;
 };
 
 struct health {
@@ -175,6 +185,10 @@ struct health {
     const Holdfastpb__BackupStats *backup; /* the leader's, or else any member's, or NULL */
     bool lacks_archive;                    /* known to have none */
 
+    bool has_traffic; /* of all members that have reported it */
+    struct health_flows clients;
+    struct health_flows prefixes;
+
     struct health_loss losses[HEALTH_LOSSES_MAX];
     size_t loss_count;
     /* The worst loss of one member, the witness or a host. A cluster on the loopback interface
@@ -192,6 +206,8 @@ struct health {
     enum health_status status; /* the worst of them */
     struct health_finding findings[HEALTH_FINDINGS_MAX];
     size_t finding_count;
+    char nospace_detail[HEALTH_DETAIL_BYTES];
+    char growth_detail[HEALTH_DETAIL_BYTES];
 };
 
 void health_assess(const struct health_input *input, struct health *ret_health);

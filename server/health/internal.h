@@ -34,6 +34,8 @@ uint32_t health_split_brain(const struct health *h);
 void health_check_orders(const struct check *c);
 void health_check_quorum(const struct check *c);
 void health_check_failure_domains(const struct check *c);
+void health_check_nospace(const struct check *c); /* part of the check of alarms */
+void health_check_quota(const struct check *c);
 void health_check_certificates(const struct check *c);
 void health_compare_settings(const struct check *c); /* part of the check of security */
 void health_check_standbys(const struct check *c);

@@ -28,9 +28,13 @@ static size_t findings_add(struct verdicts *all, const struct health *h, bool ar
     for (enum health_status status = HEALTH_STATUSES; status-- > HEALTH_OK;) {
         for (size_t i = 0; i < h->finding_count; i++) {
             const struct health_finding *f = &h->findings[i];
-            if (f->status == status && (f->alert[0] != '\0') == are_alerts)
-                verdict_add(all, are_alerts ? f->alert : f->check, status, f->message)->fix =
-                    (char *)(uintptr_t)f->fix;
+            if (f->status != status || (f->alert[0] != '\0') != are_alerts)
+                continue;
+            Holdfastpb__Verdict *v =
+                verdict_add(all, are_alerts ? f->alert : f->check, status, f->message);
+            v->fix = (char *)(uintptr_t)f->fix;
+            if (f->detail)
+                v->detail = (char *)(uintptr_t)f->detail;
         }
     }
     return all->count - before;
@@ -88,5 +92,8 @@ Holdfastpb__Assessment *health_message(const struct health *h, struct arena *a)
     to->n_alerts = findings_add(&all, h, true);
     to->findings = all.pointers + all.count;
     to->n_findings = findings_add(&all, h, false);
+    if (h->has_traffic)
+        to->traffic = flows_encode(h->clients.items, h->clients.count, h->prefixes.items,
+                                   h->prefixes.count, a);
     return recoveries_add(h, a, to) ? to : NULL;
 }

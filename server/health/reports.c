@@ -215,6 +215,26 @@ static void member_add(const struct check *c, const Holdfastpb__MemberState *lis
         !(c->input->awaited_witness && health_is_set(m, "holdfast_witness_probe_pending"));
 }
 
+static void flows_merge(struct health_flows *to, Holdfastpb__Flow *const *from, size_t count,
+                        size_t (*summarize)(struct flow *flows, size_t count))
+{
+    for (size_t i = 0; i < count && i < FLOWS_MAX; i++)
+        to->items[to->count++] = flow_decode(from[i]);
+    to->count = summarize(to->items, to->count);
+}
+
+static void traffic_read(struct health *h)
+{
+    for (const struct health_member *m = h->members; m < h->members + h->count; m++) {
+        const Holdfastpb__Traffic *t = m->report ? m->report->traffic : nullptr;
+        if (!t)
+            continue;
+        h->has_traffic = true;
+        flows_merge(&h->clients, t->clients, t->n_clients, flows_by_client);
+        flows_merge(&h->prefixes, t->prefixes, t->n_prefixes, flows_by_prefix);
+    }
+}
+
 static int compare_names(const void *a, const void *b)
 {
     return strcmp(((const struct health_member *)a)->name, ((const struct health_member *)b)->name);
@@ -237,4 +257,5 @@ void health_read_reports(struct check *c)
         member_add(c, state->members[i]);
     qsort(h->members, h->count, sizeof *h->members, compare_names);
     clocks_read(c);
+    traffic_read(h);
 }

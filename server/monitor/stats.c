@@ -1,4 +1,5 @@
 #include "server/monitor/stats.h"
+#include "server/api/sketch.h"
 #include "server/cluster/forming.h"
 
 #include <stdlib.h>
@@ -82,6 +83,13 @@ static bool fill_slowest(const struct api *api, struct arena *a,
     }
     qsort(to->slowest, to->n_slowest, sizeof *to->slowest, compare_slowest);
     return true;
+}
+
+static bool fill_traffic(const struct api *api, struct arena *a,
+                         Holdfastpb__MemberStatsResponse *to)
+{
+    to->traffic = sketch_summarize(api->sketch, io_now_ms(api->options.io), a);
+    return to->traffic != nullptr;
 }
 
 static bool fill_settings(const struct monitor *p, struct arena *a, Holdfastpb__SecurityStats *to)
@@ -335,6 +343,7 @@ static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, str
             fill_readiness(standby_status(p->standby).readiness, a, &to->readiness)) &&
            (!request->gathers || fill_view(p, a, to)) &&
            (!request->lists_standbys || fill_standbys(p, a, to)) &&
+           (!request->lists_traffic || fill_traffic(api, a, to)) &&
            (!request->lists_backups || fill_inventory(p->archive, a, to)) &&
            history_fill(p->history, request->after_ms, a, to);
 }

@@ -64,6 +64,7 @@ void service_report_redact(struct api_call *call, Holdfastpb__MemberStatsRespons
     if (is_root(call))
         return;
     report->security = NULL;
+    report->traffic = nullptr;
     report->n_standbys = 0;
     if (backup && backup->error[0] != '\0')
         backup->error = redacted;
@@ -164,7 +165,7 @@ static void on_cancel(void *owner, struct api_call *call)
 
 /* Copies the known fields, so that a client cannot flood the peer links with unknown ones. */
 static bool request_pack(struct gather *g, const Holdfastpb__MemberStatsRequest *request,
-                         struct slice *ret_bytes)
+                         bool for_root, struct slice *ret_bytes)
 {
     Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
     size_t size = strnlen(request->forgets_standby, PEER_URL_BYTES_MAX);
@@ -176,6 +177,7 @@ static bool request_pack(struct gather *g, const Holdfastpb__MemberStatsRequest 
     g->request.after_ms = request->assesses
                               ? g->sent_wall_ms - min_u64(g->sent_wall_ms, HEALTH_HISTORY_MS)
                               : request->after_ms;
+    g->request.lists_traffic = for_root && (request->lists_traffic || request->assesses);
     g->request.probes_witness = request->probes_witness;
     g->request.forgets_standby = memcpy(address, request->forgets_standby, size);
     forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS;
@@ -203,7 +205,7 @@ void service_gather(struct api_call *call, const Holdfastpb__MemberStatsRequest 
     g->assesses = request->assesses;
     g->sent_wall_ms = g->io->ops->wall_ms(g->io);
     struct slice bytes = { 0 };
-    if (request_pack(g, request, &bytes)) {
+    if (request_pack(g, request, is_root(call), &bytes)) {
         g->call = call;
         api_call_on_cancel(call, on_cancel, g);
     } else {

@@ -8,6 +8,7 @@
 #include "lease.pb-c.h"
 #include "server/api/caller.h"
 #include "server/api/job.h"
+#include "server/api/traffic.h"
 #include "server/lease/rpc.h"
 #include "server/services/handlers.h"
 #include "state/keyspace/lease_access.h"
@@ -308,6 +309,7 @@ void service_lease_keep_alive(struct api_call *call, const ProtobufCMessage *req
     list_init(&renewal->wait_link);
     list_push_back(&k->renewals, &renewal->link);
     k->count++;
+    traffic_count_request(call, nullptr);
     renewal_begin(renewal, false);
 }
 

@@ -89,6 +89,7 @@ static void query_other(struct api_call *call, const Holdfastpb__MemberStatsRequ
     known.after_ms = request->after_ms;
     known.probes_witness = request->probes_witness;
     known.lists_standbys = request->lists_standbys;
+    known.lists_traffic = request->lists_traffic;
     known.lists_backups = request->lists_backups;
     Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
     forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS;
@@ -113,7 +114,8 @@ void service_operations_member_stats(struct api_call *call, const ProtobufCMessa
 {
     const Holdfastpb__MemberStatsRequest *r = (const Holdfastpb__MemberStatsRequest *)request;
     const struct api *api = call->api;
-    bool needs_root = r->lists_standbys || r->lists_backups || r->forgets_standby[0] != '\0';
+    bool needs_root = r->lists_standbys || r->lists_backups || r->forgets_standby[0] != '\0' ||
+                      (r->lists_traffic && !r->gathers && !r->assesses);
     enum etcd_error error = needs_root ? caller_check(call, ACCESS_ADMIN, NULL) : ETCD_OK;
     if (error != ETCD_OK)
         api_call_finish(call, error);

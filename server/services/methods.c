@@ -11,6 +11,7 @@
 #include "operations.pb-c.h"
 #include "reflection.pb-c.h"
 #include "server/services/handlers.h"
+#include "usage.pb-c.h"
 #include "watch.pb-c.h"
 
 /* The descriptors of a pair of messages: put_request and put_response. */
@@ -187,6 +188,8 @@ static const struct api_method methods[] = {
       HOLDFAST(switchover_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_switchover },
     { "/holdfastpb.Operations/Unfence", "/v3/holdfast/cluster/unfence",
       HOLDFAST(unfence_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_unfence },
+    { "/holdfastpb.Operations/Usage", "/v3/holdfast/usage",
+      HOLDFAST(usage_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_usage },
     { "/holdfastpb.Operations/Witness", "/v3/holdfast/cluster/witness",
       HOLDFAST(witness_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_witness },
 

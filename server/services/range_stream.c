@@ -14,6 +14,7 @@
 #include "server/api/caller.h"
 #include "server/api/job.h"
 #include "server/api/long_read.h"
+#include "server/api/traffic.h"
 #include "server/node/replica/read_pin.h"
 #include "server/services/handlers.h"
 #include "state/keyspace/check.h"
@@ -177,8 +178,11 @@ static bool chunk_send(struct range_stream *s, struct chunk *c)
 {
     uint8_t *block = c->base.response;
     c->base.response = NULL;
-    if (!is_part(c))
+    if (!is_part(c)) {
+        const struct key_range range = key_range_of(s->request.key, s->request.range_end);
+        traffic_count_sent(s->call, &range, c->base.response_bytes);
         return api_call_send_block(s->call, block, c->base.response_bytes, 0);
+    }
     s->rest.bytes -= c->base.response_bytes;
     s->call->keys += c->count;
     return api_call_send_part(s->call, block, c->base.response_bytes);
@@ -409,6 +413,8 @@ void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *requ
     struct range_stream *s = stream_new(call, request);
     if (!s)
         return;
+    const struct key_range range = key_range_of(r->key, r->range_end);
+    traffic_count_request(call, &range);
     if (r->serializable) {
         stream_begin(s);
         return;

@@ -5,6 +5,7 @@
 #include "proto/watch_response.h"
 #include "server/api/api.h"
 #include "server/api/job.h"
+#include "server/api/traffic.h"
 
 constexpr size_t PART_BYTES = 480 << 10; /* less than any fragment of etcd's */
 /* For a value and its predecessor, which may predate a lower request limit. */
@@ -109,6 +110,7 @@ static bool part_send(struct watch_large *large, struct part_job *job)
     large->is_complete = is_last(job);
     if (job->is_empty)
         return true;
+    traffic_count_sent(call, large->range, size);
     if (!job->begins_message) {
         large->missing_bytes -= size;
         return api_call_send_part(call, block, size);

@@ -123,6 +123,7 @@ CASES = {
     "Operations/Replay": FOR_ROOT,
     "Operations/Standby": FOR_ROOT,
     "Operations/Incidents": FOR_ROOT,
+    "Operations/Usage": FOR_ROOT,
     "Operations/Switchover": FOR_ROOT,
     "Operations/Unfence": FOR_ROOT,
     "Operations/Witness": FOR_ROOT,

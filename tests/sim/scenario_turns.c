@@ -75,6 +75,7 @@ static const struct step {
     { "Operations/Standby", "{}", GRPC_OK },
     { "Operations/Switchover", "{}", GRPC_OK },
     { "Operations/Unfence", "{}", GRPC_OK },
+    { "Operations/Usage", "{}", GRPC_OK },
     { "Operations/Witness", "{}", GRPC_OK },
 
     { "Auth/UserAdd", "{'name':'root','password':'root'}", GRPC_OK },

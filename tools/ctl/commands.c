@@ -17,6 +17,7 @@ const struct ctl_command *const ctl_commands[] = {
 
     &ctl_top_command,
     &ctl_doctor_command,
+    &ctl_du_command,
     &ctl_survive_command,
     &ctl_endpoint_status_command,
     &ctl_endpoint_health_command,

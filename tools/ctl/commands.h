@@ -37,12 +37,13 @@ extern const struct ctl_command ctl_put_command, ctl_get_command, ctl_del_comman
 
 /* cluster/: cluster administration */
 extern const struct ctl_command ctl_member_replace_command, ctl_maintenance_command,
-    ctl_survive_command, ctl_top_command, ctl_rolling_restart_command, ctl_standby_status_command,
-    ctl_standby_forget_command, ctl_standby_switch_command, ctl_standby_promote_command,
-    ctl_unfence_command, ctl_witness_add_command, ctl_witness_remove_command,
-    ctl_witness_status_command, ctl_upgrade_command, ctl_recover_plan_command,
-    ctl_data_dir_show_command, ctl_data_dir_accept_command, ctl_init_command, ctl_apply_command,
-    ctl_pull_command, ctl_certs_command, ctl_audit_verify_command;
+    ctl_survive_command, ctl_top_command, ctl_du_command, ctl_rolling_restart_command,
+    ctl_standby_status_command, ctl_standby_forget_command, ctl_standby_switch_command,
+    ctl_standby_promote_command, ctl_unfence_command, ctl_witness_add_command,
+    ctl_witness_remove_command, ctl_witness_status_command, ctl_upgrade_command,
+    ctl_recover_plan_command, ctl_data_dir_show_command, ctl_data_dir_accept_command,
+    ctl_init_command, ctl_apply_command, ctl_pull_command, ctl_certs_command,
+    ctl_audit_verify_command;
 
 /* backup/: backups and point-in-time recovery */
 extern const struct ctl_command ctl_restore_command, ctl_undo_command, ctl_history_command,

@@ -60,7 +60,9 @@ static void print_command(FILE *out, const struct ctl_command *command)
         for (size_t i = 0; command->flags[i] != NULL; i++)
             print_flag(out, command->flags[i]);
     }
-    fputs("\nGLOBAL FLAGS:\n  Run `holdfastctl options` for --endpoints, --context and the others.\n", out);
+    fputs(
+        "\nGLOBAL FLAGS:\n  Run `holdfastctl options` for --endpoints, --context and the others.\n",
+        out);
 }
 
 static void print_command_line(FILE *out, const struct ctl_command *command)

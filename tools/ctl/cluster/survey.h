@@ -18,6 +18,7 @@ enum { SURVEY_TIMEOUT_MS = 3000 };
 
 struct survey_options {
     bool probes_witness;            /* the members' own probes are half a minute apart */
+    bool lists_traffic;             /* who is busy, if the operator is root */
     const char *forgets_standby;    /* an address; borrowed; NULL: none */
     const struct backup_keys *keys; /* as in struct health_input; borrowed */
 };

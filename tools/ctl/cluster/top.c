@@ -157,8 +157,8 @@ static enum ctl_exit top_run(struct ctl *ctl)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "--interval must be between 100ms and 1h");
     struct output o = output_begin(ctl);
     is_live = is_live && !o.is_json && !ctl_flag_bool(&ctl->args, &once_flag);
-    struct survey *survey =
-        survey_open(ctl, &(struct survey_options){ .probes_witness = !is_live });
+    struct survey *survey = survey_open(
+        ctl, &(struct survey_options){ .probes_witness = !is_live, .lists_traffic = true });
     if (is_live)
         show_live(survey, &t, interval_ms);
     else
@@ -172,7 +172,8 @@ const struct ctl_command ctl_top_command = {
     .summary = "Shows live statistics for all members: requests, latency, disk and memory",
     .details =
         "On a terminal, refreshes until you press q. Otherwise, or with -w json, prints the\n"
-        "statistics for one interval. Works even if the cluster has no leader.",
+        "statistics for one interval. Works even if the cluster has no leader.\n"
+        "Root also sees which clients and prefixes were busiest in the last minute.",
     .examples = "holdfastctl top\n"
                 "holdfastctl top -w json --interval 10s",
     .has_json = true,

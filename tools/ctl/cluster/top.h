@@ -26,4 +26,8 @@ void top_show(FILE *out, const struct top *t, bool is_colored);
 /* Adds the same figures, without the history, to a JSON report. */
 void top_show_json(struct output *o, const struct top *t);
 
+/* Their parts on clients and prefixes. */
+void top_show_traffic(FILE *out, const struct health *h);
+void top_show_traffic_json(struct output *o, const struct health *h);
+
 #endif

@@ -171,6 +171,8 @@ static void show_health(FILE *out, const struct health *h, bool is_colored)
             fprintf(out, "%s (runbook: %s)\n", f->message, f->alert);
         else if (f->status == HEALTH_FAILED)
             fprintf(out, "%s\n", f->message);
+        if (f->detail && f->status != HEALTH_OK)
+            fprintf(out, "  %s\n", f->detail);
     }
     if (h->has_witness)
         fprintf(out, "The witness %s\n", h->witness_text);
@@ -419,6 +421,7 @@ void top_show(FILE *out, const struct top *t, bool is_colored)
     fputc('\n', out);
     show_methods(out, t);
     fputc('\n', out);
+    top_show_traffic(out, t->health);
     show_slowest(out, t);
 }
 
@@ -510,6 +513,8 @@ void top_show_json(struct output *o, const struct top *t)
         output_object(o, NULL);
         output_text(o, "alert", f->alert);
         output_text(o, "message", f->message);
+        if (f->detail)
+            output_text(o, "detail", f->detail);
         output_close(o);
     }
     output_close(o);
@@ -527,4 +532,5 @@ void top_show_json(struct output *o, const struct top *t)
     output_text(o, "repository_error", backup ? backup->error : NULL);
     json_members(o, t);
     json_requests(o, t);
+    top_show_traffic_json(o, h);
 }

@@ -90,7 +90,8 @@ static enum ctl_exit survey_run(const struct ctl *ctl,
     struct error ignored; /* the recovery key may be kept offline */
     bool has_keys = keys_read(&keys, ctl_flag_text(&ctl->args, &source_keys_flag), &ignored);
     struct survey *survey = survey_open(
-        ctl, &(struct survey_options){ .probes_witness = true, .keys = has_keys ? &keys : NULL });
+        ctl, &(struct survey_options){
+                 .probes_witness = true, .lists_traffic = true, .keys = has_keys ? &keys : NULL });
     enum ctl_exit code = assess(ctl, survey);
     survey_close(survey);
     explicit_bzero(&keys, sizeof keys);

@@ -30,6 +30,8 @@ void doctor_print_text(FILE *out, const struct health *report)
         fprintf(out, "%-8s %-16s ", health_status_names[f->status], f->check);
         text_print_safe(out, slice_of_text(f->message));
         fputc('\n', out);
+        if (f->detail)
+            fprintf(out, "%-25s %s\n", "", f->detail);
         /* Consecutive findings with the same fix share it. */
         bool is_last = i + 1 == report->finding_count || strcmp(f[1].fix, f->fix) != 0;
         if (f->status != HEALTH_OK && is_last)
@@ -73,7 +75,7 @@ static void print_recovery_fields(FILE *out, const struct health *report)
     fputc(']', out);
 }
 
-static void print_report_fields(FILE *out, const struct health *report)
+static void print_report_fields(FILE *out, const struct health *report, bool has_details)
 {
     fprintf(out, "\"status\":\"%s\",\"findings\":[", health_status_names[report->status]);
     for (size_t i = 0; i < report->finding_count; i++) {
@@ -81,6 +83,8 @@ static void print_report_fields(FILE *out, const struct health *report)
         print_text_field(out, i == 0 ? "{" : ",{", "check", f->check);
         print_text_field(out, ",", "status", health_status_names[f->status]);
         print_text_field(out, ",", "message", f->message);
+        if (has_details && f->detail)
+            print_text_field(out, ",", "detail", f->detail);
         print_text_field(out, ",", "fix", f->fix);
         fputc('}', out);
     }
@@ -91,7 +95,7 @@ static void print_report_fields(FILE *out, const struct health *report)
 void doctor_print_json(FILE *out, const struct health *report)
 {
     fputc('{', out);
-    print_report_fields(out, report);
+    print_report_fields(out, report, true);
     fputs("}\n", out);
 }
 
@@ -153,7 +157,7 @@ void doctor_print_bundle(FILE *out, const struct health *report)
 {
     print_text_field(out, "{", "holdfastctl", HOLDFAST_VERSION);
     fputc(',', out);
-    print_report_fields(out, report);
+    print_report_fields(out, report, false); /* they name prefixes and users */
     fprintf(out,
             ",\"leader\":%" PRIu64 ",\"term\":%" PRIu64 ",\"revision\":%" PRIu64 ",\"members\":[",
             report->leader ? report->leader->id : 0, report->view->term,

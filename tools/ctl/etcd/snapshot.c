@@ -9,6 +9,7 @@
 
 #include "base/assert.h"
 #include "base/file_system.h"
+#include "base/number.h"
 #include "client/stream.h"
 #include "rpc/loop/plain_files.h"
 #include "storage/snapshot/trailer.h"
@@ -182,6 +183,26 @@ static bool hash_check(struct save *save)
                     error.message);
 }
 
+/* The quota applies to the compressed store, so a snapshot can be much larger. */
+static void quota_warn(const struct save *save, struct client *client)
+{
+    CTL_ARENA(arena);
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    struct client_error ignored; /* the snapshot is good anyway */
+    char size[NUMBER_SIZE_TEXT_BYTES], quota[NUMBER_SIZE_TEXT_BYTES];
+    const Etcdserverpb__StatusResponse *status =
+        client_ask(client, &client_maintenance_status, &request.base, &arena, &ignored);
+    if (!status || status->dbsizequota <= 0 || save->bytes <= (uint64_t)status->dbsizequota)
+        return;
+    number_format_size(size, save->bytes);
+    number_format_size(quota, (uint64_t)status->dbsizequota);
+    fprintf(save->ctl->errors,
+            "Warning: the snapshot is uncompressed, and at %s it exceeds the quota of %s. To "
+            "restore it in etcd, raise --quota-backend-bytes there, or compact and save again. "
+            "`holdfastctl du` shows where the space goes.\n",
+            size, quota);
+}
+
 static bool save_to(struct save *save, const char *part, const char *path)
 {
     const struct ctl *ctl = save->ctl;
@@ -192,7 +213,6 @@ static bool save_to(struct save *save, const char *part, const char *path)
                         strerror(errno));
     bool ok = ctl_client_open(ctl, ctl->args.endpoints, 1, &client, save->error) &&
               fetch(save, client) && hash_check(save);
-    client_close(client);
     ctl_progress_end(&save->progress);
     if (ok && fsync(save->fd) != 0)
         ok = save_fail(save, "fsync");
@@ -204,6 +224,9 @@ static bool save_to(struct save *save, const char *part, const char *path)
     if (ok && !file_system_sync_parent(path) && errno != EACCES && errno != EINVAL)
         ok = save_fail(save, "fsync the directory of the");
     close(save->fd);
+    if (ok)
+        quota_warn(save, client);
+    client_close(client);
     if (!ok)
         IGNORE(unlink(part) != 0, "the earlier error is reported");
     return ok;
