@@ -218,6 +218,12 @@ struct archive_status archives_status(const struct archives *all)
     return worst;
 }
 
+const char *archives_public_url(const struct archives *all)
+{
+    const char *url = all->items[0]->options.url;
+    return strchr(url, '@') || strncmp(url, "exec:", strlen("exec:")) == 0 ? "" : url;
+}
+
 bool archives_are_local(const struct archives *all)
 {
     for (size_t i = 0; i < all->count; i++)

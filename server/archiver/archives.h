@@ -33,6 +33,9 @@ struct archive_status archives_status(const struct archives *all);
 /* Whether every repository is on a disk of this machine. Only a member that has led can tell. */
 bool archives_are_local(const struct archives *all);
 
+/* Returns the first repository's URL, or "" if that may hold a password. */
+const char *archives_public_url(const struct archives *all);
+
 /* Returns the first repository's inventory (inventory.h), and starts to refresh it if that is due.
  * Its listing is valid until control returns to the loop. */
 const struct inventory *archives_inventory(struct archives *all);

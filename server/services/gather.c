@@ -31,6 +31,8 @@ struct gather {
 
 /* ---- redaction ---- */
 
+static char nothing[] = "";
+
 static bool is_root(struct api_call *call)
 {
     struct caller_perms perms;
@@ -42,7 +44,6 @@ static bool is_root(struct api_call *call)
 /* Keeps what any user can learn from the member list and the statistics. */
 static void state_redact(Holdfastpb__ClusterStateResponse *state)
 {
-    static char nothing[] = "";
     state->n_spares = 0;
     if (state->witness)
         state->witness->problem = nothing;
@@ -66,6 +67,8 @@ void service_report_redact(struct api_call *call, Holdfastpb__MemberStatsRespons
     report->security = NULL;
     report->traffic = nullptr;
     report->n_standbys = 0;
+    if (backup)
+        backup->repository = nothing;
     if (backup && backup->error[0] != '\0')
         backup->error = redacted;
     if (backup && backup->fence_error[0] != '\0')
