@@ -4,6 +4,7 @@
 #include "proto/pb_arena.h"
 #include "state/keyspace/auth.h"
 #include "state/keyspace/lease_rows.h"
+#include "state/keyspace/quota.h"
 
 struct tables {
     struct etcd_file *file;
@@ -11,6 +12,7 @@ struct tables {
     struct memtable *rows;
     int64_t row_count;
     uint64_t auth_revision;
+    size_t quota_count;
     struct memtable *keys; /* keys that ever had a lease, each with its current lease */
 };
 
@@ -114,10 +116,13 @@ static enum bolt_err keys_attach(struct tables *p)
     return BOLT_OK;
 }
 
-/* ---- users and roles, whose rows have etcd's format ---- */
+/* ---- users, roles and quotas, whose rows need no conversion ---- */
 
-static bool row_is_valid(const struct etcd_table *table, struct slice key, struct slice value)
+static bool row_is_valid(struct tables *p, const struct etcd_table *table, struct slice key,
+                         struct slice value)
 {
+    if (table->number == KEYSPACE_TABLE_QUOTAS)
+        return ++p->quota_count <= QUOTAS_MAX && quota_etcd_row_is_valid(key, value);
     struct arena arena;
     bool is_valid =
         key.size > 0 && key.size <= AUTH_NAME_BYTES_MAX && value.size <= KV_ROW_BYTES_MAX;
@@ -157,7 +162,7 @@ static enum bolt_err bucket_copy(struct tables *p, const struct etcd_table *tabl
         err = bolt_walk_next(&walk, &key, &value, &found);
         if (err != BOLT_OK || !found)
             break;
-        if (!row_is_valid(table, key, value)) {
+        if (!row_is_valid(p, table, key, value)) {
             error_set(&p->file->bolt.error,
                       "bucket %s has an invalid row, or a name that is too long", table->bucket);
             err = BOLT_E_DAMAGED;
@@ -174,12 +179,14 @@ static enum bolt_err bucket_copy(struct tables *p, const struct etcd_table *tabl
     return err;
 }
 
-static enum bolt_err users_copy(struct tables *p)
+static enum bolt_err buckets_copy(struct tables *p)
 {
     enum bolt_err err = BOLT_OK;
     for (const struct etcd_table *table = keyspace_etcd_tables; table->bucket && err == BOLT_OK;
          table++) {
-        if (table->to_etcd == auth_row_to_etcd)
+        /* A converted cluster starts at a feature level that has no quotas. */
+        if (table->to_etcd == auth_row_to_etcd ||
+            (table->number == KEYSPACE_TABLE_QUOTAS && !p->is_conversion))
             err = bucket_copy(p, table);
     }
     /* The restored cluster must not reuse the auth revisions that followed the snapshot. */
@@ -203,7 +210,7 @@ static enum bolt_err tables_read(struct tables *p, struct memtable **ret_rows)
     if (err == BOLT_OK && any)
         err = keys_attach(p);
     if (err == BOLT_OK)
-        err = users_copy(p);
+        err = buckets_copy(p);
     memtable_unref(p->keys);
     if (err != BOLT_OK) {
         memtable_unref(p->rows);

@@ -45,3 +45,9 @@ void api_propose(struct api_call *call, const Holdfastpb__Command *command,
     api_call_on_cancel(call, on_cancel, p);
     api_submit(call, &p->request);
 }
+
+bool api_is_capable(const struct api_call *call, Holdfastpb__Command__CommandCase command)
+{
+    return node_machine_state(call->api->options.node)->feature_level >=
+           machine_level_needed(command);
+}

@@ -10,4 +10,8 @@
 void api_propose(struct api_call *call, const Holdfastpb__Command *command,
                  void (*respond)(struct api_call *call, const struct command_reply *reply));
 
+/* Whether the cluster's feature level has the command. The leader checks that too, but one of an
+ * older release cannot name the reason. */
+bool api_is_capable(const struct api_call *call, Holdfastpb__Command__CommandCase command);
+
 #endif

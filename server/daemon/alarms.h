@@ -24,6 +24,7 @@ struct alarms {
     struct node *node;
     uint64_t quota_bytes;          /* 0: none */
     struct keyspace_counts counts; /* at the end of the last turn */
+    uint64_t margin_writes;        /* likewise */
     /* Bytes of ignore_value puts that a majority may not have applied yet. */
     struct {
         uint64_t index;

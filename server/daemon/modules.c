@@ -46,6 +46,7 @@
 #include "server/node/replica/snapshot_receive.h"
 #include "server/node/replica/snapshot_send.h"
 #include "server/node/replica/transition.h"
+#include "server/quota/module.h"
 
 /* Modules receive each event in this order. Forcing a new cluster takes precedence over raising the
  * feature level, which takes precedence over a membership change. `propose` must be the last to
@@ -96,6 +97,7 @@ const struct node_module *const daemon_modules[] = {
     &node_waiting_module,
     &node_scrub_module,
     &node_incident_module,
+    &node_quota_module,
     &node_export_module,
     &node_peer_endpoints_module,
     &node_propose_module,

@@ -9,6 +9,7 @@
 #include "server/monitor/libraries.h"
 #include "server/monitor/metrics_internal.h"
 #include "server/monitor/metrics_values.h"
+#include "server/monitor/quotas.h"
 #include "server/services/methods.h"
 
 /* ---- the metrics ---- */
@@ -65,7 +66,7 @@ static const struct metric metrics[] = {
     { "holdfast_log_store_bytes", GAUGE, AT(db.log_bytes),
       "Bytes of the store file that hold the Raft log." },
     { "etcd_server_quota_backend_bytes", GAUGE, AT(status.quota_bytes),
-      "Store size in use at which puts are refused; 0 if there is no quota." },
+      "Store size in use at which NOSPACE is raised; 0 if there is no quota." },
     { "etcd_mvcc_db_open_read_transactions", GAUGE, AT(views_open), "Number of open read views." },
     { "etcd_debugging_mvcc_current_revision", GAUGE, AT(revision), "Current revision." },
     { "etcd_debugging_mvcc_compact_revision", GAUGE, AT(compact_revision),
@@ -127,7 +128,7 @@ static const struct metric metrics[] = {
     { "holdfast_incident_skipped_revisions_total", COUNTER, AT(node.incident_skipped),
       "Revisions that incident detection skipped, because it fell behind or could not read them." },
     { "holdfast_alarm_nospace", GAUGE, AT(alarm_nospace),
-      "Whether the cluster rejects puts because of the NOSPACE alarm." },
+      "Whether the NOSPACE alarm is on, for all keys or only for a prefix." },
     { "holdfast_disk_low", GAUGE, AT(disk_low), "Whether this member's disk is nearly full." },
     { "holdfast_disk_free_bytes", GAUGE, AT(disk_free_bytes),
       "Free space on the disk that holds the data directory; 0 if unknown." },
@@ -693,6 +694,7 @@ void metrics_write(const struct monitor *p, FILE *out)
     write_identity(out, p, &v);
     write_tls(out, p);
     write_transfers(out, &v.node);
+    quotas_write_metrics(p->api->options.node, out);
     write_methods(out, grpc_server_method_counters(p->gateway.grpc));
     metrics_write_etcd(p, out);
 }

@@ -15,7 +15,7 @@
 static void read_alarms(struct metrics_values *v, const struct machine_alarms *alarms)
 {
     uint64_t self = v->status.member_id;
-    v->alarm_nospace = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_NOSPACE);
+    v->alarm_nospace = machine_alarm_is_full(alarms, 0);
     v->alarm_moved = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_MOVED) ||
                      machine_alarm_is_on(alarms, 0, MACHINE_ALARM_READONLY);
     v->alarm_corrupt = machine_alarm_is_on(alarms, self, MACHINE_ALARM_CORRUPT);

@@ -259,8 +259,7 @@ static void handle_health(struct probe *p, struct slice query)
     struct node_status status = node_status(p->probes->api->options.node);
     bool is_corrupt =
         node_has_corrupt_alarm(p->probes->api->options.node); /* ignores other members' alarms */
-    bool lacks_space =
-        machine_alarm_is_on(node_alarms(p->probes->api->options.node), 0, MACHINE_ALARM_NOSPACE);
+    bool lacks_space = machine_alarm_is_full(node_alarms(p->probes->api->options.node), 0);
     bool serializable = false;
     struct slice name;
     struct slice value;

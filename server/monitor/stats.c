@@ -17,6 +17,7 @@
 #include "server/health/health.h"
 #include "server/monitor/history.h"
 #include "server/monitor/metrics.h"
+#include "server/monitor/quotas.h"
 #include "server/node/witness.h"
 #include "server/standby/log_sender.h"
 #include "server/standby/probe.h"
@@ -340,6 +341,7 @@ static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, str
     to->version = (char *)(uintptr_t)HOLDFAST_VERSION;
     return metrics_fill(p, a, to) && fill_methods(p, a, to) && fill_slowest(api, a, to) &&
            fill_backup(p->archive, a, to) && fill_tls(p, a, to) &&
+           quotas_fill(api->options.node, a, to) &&
            (!p->standby ||
             fill_readiness(standby_status(p->standby).readiness, a, &to->readiness)) &&
            (!request->gathers || fill_view(p, a, to)) &&

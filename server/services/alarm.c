@@ -34,13 +34,12 @@ static void respond(struct api_call *call, const struct machine_alarm *alarms, u
 /* MACHINE_ALARM_NONE matches any type. */
 static void respond_with_type(struct api_call *call, enum machine_alarm_type type)
 {
-    const struct machine_alarms *alarms = node_alarms(call->api->options.node);
+    const struct machine_alarms shown = machine_alarms_shown(node_alarms(call->api->options.node));
     struct machine_alarm wanted[MACHINE_ALARMS_MAX];
     uint32_t count = 0;
-    for (uint32_t i = 0; i < alarms->count; i++) {
-        if (machine_alarm_is_shown(alarms->items[i].type) &&
-            (type == MACHINE_ALARM_NONE || alarms->items[i].type == type))
-            wanted[count++] = alarms->items[i];
+    for (uint32_t i = 0; i < shown.count; i++) {
+        if (type == MACHINE_ALARM_NONE || shown.items[i].type == type)
+            wanted[count++] = shown.items[i];
     }
     respond(call, wanted, count);
 }

@@ -67,6 +67,7 @@ void service_report_redact(struct api_call *call, Holdfastpb__MemberStatsRespons
     report->security = NULL;
     report->traffic = nullptr;
     report->n_standbys = 0;
+    report->n_nospace_prefixes = report->n_full_quotas = report->growing_prefix.len = 0;
     if (backup)
         backup->repository = nothing;
     if (backup && backup->error[0] != '\0')

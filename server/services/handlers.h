@@ -42,6 +42,8 @@ void service_operations_log_position(struct api_call *call, const ProtobufCMessa
 void service_operations_maintenance(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_fence_status(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_incidents(struct api_call *call, const ProtobufCMessage *request);
+void service_operations_quota_set(struct api_call *call, const ProtobufCMessage *request);
+void service_operations_quotas(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_repair(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_repairs(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_switchover(struct api_call *call, const ProtobufCMessage *request);

@@ -42,12 +42,10 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
     char no_leader[] = "etcdserver: no leader";
     if (status.raft.leader == 0)
         errors[error_count++] = no_leader;
-    const struct machine_alarms *alarms = node_alarms(api->options.node);
+    const struct machine_alarms shown = machine_alarms_shown(node_alarms(api->options.node));
     char alarm_texts[MACHINE_ALARMS_MAX][ALARM_TEXT_BYTES];
-    for (uint32_t i = 0; i < alarms->count; i++) {
-        if (!machine_alarm_is_shown(alarms->items[i].type))
-            continue;
-        alarm_text(&alarms->items[i], alarm_texts[i]);
+    for (uint32_t i = 0; i < shown.count; i++) {
+        alarm_text(&shown.items[i], alarm_texts[i]);
         errors[error_count++] = alarm_texts[i];
     }
     const struct fence *fence = &node_succession(api->options.node)->fence;

@@ -9,6 +9,7 @@
 #include "lock.pb-c.h"
 #include "maintenance.pb-c.h"
 #include "operations.pb-c.h"
+#include "quota.pb-c.h"
 #include "reflection.pb-c.h"
 #include "server/services/handlers.h"
 #include "usage.pb-c.h"
@@ -175,6 +176,11 @@ static const struct api_method methods[] = {
     { "/holdfastpb.Operations/MemberStats", "/v3/holdfast/member/stats",
       HOLDFAST(member_stats_), API_USER, API_ROUTINE | API_IGNORES_FENCE,
       .handle = service_operations_member_stats },
+    { "/holdfastpb.Operations/QuotaSet", "/v3/holdfast/quota/set",
+      HOLDFAST(quota_set_), API_ADMIN, 0, .handle = service_operations_quota_set },
+    { "/holdfastpb.Operations/Quotas", "/v3/holdfast/quota/list",
+      HOLDFAST(quotas_), API_ADMIN, API_ROUTINE | API_IGNORES_FENCE,
+      .handle = service_operations_quotas },
     { "/holdfastpb.Operations/Repair", NULL,
       ETCD(txn_), API_ADMIN, API_USES_QUOTA, .handle = service_operations_repair },
     { "/holdfastpb.Operations/Repairs", NULL,

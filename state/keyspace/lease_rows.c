@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "etcd_lease.pb-c.h"
 #include "state/keyspace/auth.h"
+#include "state/keyspace/quota.h"
 
 /* A lease: key id (8, BE); row ttl (8) | remaining (8) | granted index (8) | owner (8). The last
  * two fields are omitted if they are trailing zeros. */
@@ -100,6 +101,7 @@ const struct etcd_table keyspace_etcd_tables[] = {
     { "authRoles", KEYSPACE_TABLE_ROLES, auth_row_to_etcd },
     { "authUsers", KEYSPACE_TABLE_USERS, auth_row_to_etcd },
     { "lease", KEYSPACE_TABLE_LEASES, lease_to_etcd },
+    { "quotas", KEYSPACE_TABLE_QUOTAS, quota_row_to_etcd },
     { NULL, 0, NULL },
 };
 

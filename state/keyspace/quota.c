@@ -78,11 +78,6 @@ static void parents_link(struct quotas *quotas, size_t from)
     quotas->has_news = true;
 }
 
-static bool prefix_is_valid(struct slice prefix)
-{
-    return prefix.size > 0 && prefix.size <= QUOTA_PREFIX_BYTES_MAX;
-}
-
 /* Returns NULL if there are too many of this kind. */
 static struct quota *item_insert(struct quotas *quotas, struct slice prefix, enum quota_kind kind)
 {
@@ -143,7 +138,7 @@ bool keyspace_quota_load(void *owner, struct slice key, struct slice row)
         return true;
     }
     struct slice prefix = slice_of(key.data + 1, key.size - 1);
-    bool is_valid = key.data[0] <= QUOTA_SCOPE && prefix_is_valid(prefix);
+    bool is_valid = key.data[0] <= QUOTA_SCOPE && quota_prefix_is_valid(prefix);
     struct quota *q = is_valid ? item_insert(quotas, prefix, key.data[0]) : nullptr;
     if (!q)
         return false;
@@ -175,6 +170,28 @@ enum keyspace_err keyspace_quotas_save(struct keyspace_write *w)
     }
     quotas->is_dirty = quotas->compactor_is_dirty = false;
     return err;
+}
+
+bool quota_etcd_row_is_valid(struct slice key, struct slice row)
+{
+    return key.size > 0 && key.data[0] == QUOTA_LIMIT && row.size == ROW_BYTES &&
+           quota_prefix_is_valid(slice_of(key.data + 1, key.size - 1));
+}
+
+bool quota_row_to_etcd(struct slice key, struct slice row, struct arena *arena,
+                       struct slice *ret_key, struct slice *ret_value)
+{
+    *ret_key = slice_of(nullptr, 0);
+    if (!quota_etcd_row_is_valid(key, row))
+        return true;
+    uint8_t *limits = arena_zalloc(arena, ROW_BYTES);
+    if (!limits)
+        return false;
+    memcpy(limits + ROW_AT_BYTES_MAX, row.data + ROW_AT_BYTES_MAX,
+           ROW_AT_REVISION - ROW_AT_BYTES_MAX);
+    *ret_key = key;
+    *ret_value = slice_of(limits, ROW_BYTES);
+    return true;
 }
 
 static enum keyspace_err item_remove(struct keyspace_write *w, struct quota *q)
@@ -228,12 +245,12 @@ enum keyspace_err keyspace_apply_quota_set(struct keyspace_write *w,
         reply->quota_existed = q != nullptr;
     if (r->bytes_max == 0 && r->keys_max == 0)
         return q ? item_remove(w, q) : KEYSPACE_OK;
-    if (!q && prefix_is_valid(prefix))
+    if (!q && quota_prefix_is_valid(prefix))
         q = item_create(w, prefix, QUOTA_LIMIT);
     if (q)
         return limits_set(w, q, r);
     if (reply)
-        reply->error = prefix_is_valid(prefix) ? ETCD_E_TOO_MANY_QUOTAS : ETCD_E_QUOTA_PREFIX;
+        reply->error = quota_prefix_is_valid(prefix) ? ETCD_E_TOO_MANY_QUOTAS : ETCD_E_QUOTA_PREFIX;
     return KEYSPACE_OK;
 }
 
@@ -248,7 +265,7 @@ enum keyspace_err keyspace_apply_quota_verdicts(struct keyspace_write *w,
         const Holdfastpb__QuotaVerdict *v = command->quota_verdicts->verdicts[i];
         struct slice prefix = slice_of_pb(v->prefix);
         struct quota *q = quota_find(quotas, prefix, v->is_nospace ? QUOTA_SCOPE : QUOTA_LIMIT);
-        if (!q && v->is_nospace && w->is_full && prefix_is_valid(prefix))
+        if (!q && v->is_nospace && w->is_full && quota_prefix_is_valid(prefix))
             q = item_create(w, prefix, QUOTA_SCOPE);
         if (!q)
             continue;

@@ -98,6 +98,11 @@ static inline struct slice quota_prefix(const struct quota *q)
     return slice_of(q->prefix, q->prefix_bytes);
 }
 
+static inline bool quota_prefix_is_valid(struct slice prefix)
+{
+    return prefix.size > 0 && prefix.size <= QUOTA_PREFIX_BYTES_MAX;
+}
+
 struct quota *quota_find(struct quotas *quotas, struct slice prefix, enum quota_kind kind);
 
 /* Returns the innermost quota or scope that covers the key, or NULL. `parent` has the others. */
@@ -105,16 +110,24 @@ struct quota *quota_covering(struct quotas *quotas, struct slice key);
 
 bool quota_is_in_scope(struct quotas *quotas, struct slice key); /* of the NOSPACE alarm */
 
-/* Whether every put of a Put or Txn request is a small one of "compact_rev_key". */
+/* Whether a request puts, and nothing but a small value of "compact_rev_key". */
 bool quota_is_compactor_write(const ProtobufCMessage *request);
 
 /* Whether the compactor's allowance covers a write with this timestamp. */
 bool quota_admits_compactor(const struct quotas *quotas, uint64_t wall_ms);
 
-/* Whether a scope of the NOSPACE alarm would refuse a Put or Txn request in the current state, so
+/* Whether a scope of the NOSPACE alarm would refuse a request in the current state, so
  * that it need not enter the log. As in etcd, the puts of both branches count. Reads one key at
  * most, and returns false if it cannot. */
 bool quota_scope_refuses(const struct keyspace *ks, const ProtobufCMessage *request,
                          uint64_t wall_ms);
+
+/* Converts a row for a snapshot file (storage/snapshot/etcd_table.h). The file has only the limits,
+ * since the restored cluster measures again. A row that has none gets an empty key. */
+bool quota_row_to_etcd(struct slice key, struct slice row, struct arena *arena,
+                       struct slice *ret_key, struct slice *ret_value);
+
+/* Whether a row of such a file can be loaded as it is. */
+bool quota_etcd_row_is_valid(struct slice key, struct slice row);
 
 #endif

@@ -123,7 +123,9 @@ static const Etcdserverpb__PutRequest *put_find(const ProtobufCMessage *request,
     if (request->descriptor == &etcdserverpb__txn_request__descriptor)
         return txn_put_find((const Etcdserverpb__TxnRequest *)request, holds, context);
     const Etcdserverpb__PutRequest *r = (const Etcdserverpb__PutRequest *)request;
-    return holds(r, context) ? r : nullptr;
+    return request->descriptor == &etcdserverpb__put_request__descriptor && holds(r, context)
+               ? r
+               : nullptr;
 }
 
 static bool is_other_put(const Etcdserverpb__PutRequest *r, void *is_compressed)
@@ -131,9 +133,15 @@ static bool is_other_put(const Etcdserverpb__PutRequest *r, void *is_compressed)
     return !is_compactor_put(r, *(bool *)is_compressed);
 }
 
+static bool is_any_put(const Etcdserverpb__PutRequest *, void *)
+{
+    return true;
+}
+
 bool quota_is_compactor_write(const ProtobufCMessage *request)
 {
-    return !put_find(request, is_other_put, &(bool){ false });
+    return put_find(request, is_any_put, nullptr) &&
+           !put_find(request, is_other_put, &(bool){ false });
 }
 
 static bool is_scoped_put(const Etcdserverpb__PutRequest *r, void *quotas)

@@ -24,6 +24,7 @@ enum {
 /* One pass over all rows. */
 struct pass {
     struct bolt_writer *writer;
+    bool owes_bucket;       /* it is optional, and has not been started yet */
     uint32_t bucket;        /* the current or next bucket */
     struct kv_revision at;  /* the next row of the bucket `key` */
     int64_t last_revision;  /* the newest revision of the rows so far */
@@ -154,7 +155,11 @@ static enum snapshot_err table_row_put(struct snapshot_export *e, const struct e
         return SNAPSHOT_E_CORRUPT;
     memcpy(pass->table_key, row.key.data, row.key.size);
     pass->table_key_bytes = row.key.size;
-    return bolt_writer_put(pass->writer, key, value) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
+    if (key.size == 0)
+        return SNAPSHOT_OK;
+    bool ok = !pass->owes_bucket || bolt_writer_bucket(pass->writer, table->bucket);
+    pass->owes_bucket = false;
+    return ok && bolt_writer_put(pass->writer, key, value) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
 /* Writes a batch of system table rows, in its own read transaction. */
@@ -220,14 +225,23 @@ static enum snapshot_err meta_put(struct snapshot_export *e, bool *ret_ended)
 
 /* etcd's buckets, sorted by name. `put` writes a batch of rows and reports whether it was the last.
  * It is NULL if the bucket is empty or comes from a table. Members are omitted, because a restore
- * does not keep them. */
+ * does not keep them. etcd ignores a bucket of our own, which is written only if it has rows. */
 static const struct {
     const char *name;
     enum snapshot_err (*put)(struct snapshot_export *e, bool *ret_ended);
+    bool is_optional;
 } buckets[] = {
-    { "alarm", NULL },           { "auth", NULL },     { "authRoles", NULL }, { "authUsers", NULL },
-    { "cluster", NULL },         { "key", keys_put },  { "lease", NULL },     { "members", NULL },
-    { "members_removed", NULL }, { "meta", meta_put },
+    { .name = "alarm" },
+    { .name = "auth" },
+    { .name = "authRoles" },
+    { .name = "authUsers" },
+    { .name = "cluster" },
+    { .name = "key", .put = keys_put },
+    { .name = "lease" },
+    { .name = "members" },
+    { .name = "members_removed" },
+    { .name = "meta", .put = meta_put },
+    { .name = "quotas", .is_optional = true },
 };
 enum { BUCKET_COUNT = sizeof buckets / sizeof buckets[0] };
 
@@ -268,8 +282,10 @@ static enum snapshot_err pass_advance(struct snapshot_export *e)
     pass->table_key_bytes = 0;
     pass->bucket++;
     pass->ended = pass->bucket == BUCKET_COUNT;
+    pass->owes_bucket = !pass->ended && buckets[pass->bucket].is_optional;
     bool ok = pass->ended ? bolt_writer_end(pass->writer)
-                          : bolt_writer_bucket(pass->writer, buckets[pass->bucket].name);
+                          : pass->owes_bucket ||
+                                bolt_writer_bucket(pass->writer, buckets[pass->bucket].name);
     return ok ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 

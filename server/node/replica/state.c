@@ -25,6 +25,12 @@ void node_want_turn(struct node *node)
     node_want_turn_in(node, 0);
 }
 
+bool node_may_extend_log(const struct node *node)
+{
+    return node_leads(node) && !node_is_read_only(node) && !node_is_fenced(node) &&
+           !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_READONLY);
+}
+
 void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io_job *),
                     void (*done)(struct io_job *))
 {
