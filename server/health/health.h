@@ -208,6 +208,7 @@ struct health {
     size_t finding_count;
     char nospace_detail[HEALTH_DETAIL_BYTES];
     char growth_detail[HEALTH_DETAIL_BYTES];
+    char full_quotas_detail[HEALTH_DETAIL_BYTES];
 };
 
 void health_assess(const struct health_input *input, struct health *ret_health);

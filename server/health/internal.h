@@ -36,6 +36,7 @@ void health_check_quorum(const struct check *c);
 void health_check_failure_domains(const struct check *c);
 void health_check_nospace(const struct check *c); /* part of the check of alarms */
 void health_check_quota(const struct check *c);
+void health_check_full_quotas(const struct check *c); /* its last part */
 void health_check_certificates(const struct check *c);
 void health_compare_settings(const struct check *c); /* part of the check of security */
 void health_check_standbys(const struct check *c);

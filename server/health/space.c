@@ -195,4 +195,5 @@ void health_check_quota(const struct check *c)
         health_note(c, HEALTH_OK, "", "no quota is set");
     if (is_high || is_filling)
         growth_note(h);
+    health_check_full_quotas(c);
 }

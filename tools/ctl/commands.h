@@ -37,7 +37,8 @@ extern const struct ctl_command ctl_put_command, ctl_get_command, ctl_del_comman
 
 /* cluster/: cluster administration */
 extern const struct ctl_command ctl_member_replace_command, ctl_maintenance_command,
-    ctl_survive_command, ctl_top_command, ctl_du_command, ctl_rolling_restart_command,
+    ctl_survive_command, ctl_top_command, ctl_du_command, ctl_quota_set_command,
+    ctl_quota_list_command, ctl_quota_remove_command, ctl_rolling_restart_command,
     ctl_standby_status_command, ctl_standby_forget_command, ctl_standby_switch_command,
     ctl_standby_promote_command, ctl_unfence_command, ctl_witness_add_command,
     ctl_witness_remove_command, ctl_witness_status_command, ctl_upgrade_command,
