@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "proto/pb_value.h"
 #include "server/health/health.h"
 #include "state/members/epoch.h"
 
@@ -355,6 +356,65 @@ Test(health, a_quota_that_has_raised_the_alarm_is_a_failure)
     expect("quota", HEALTH_OK, "79%");
     set(0, "etcd_mvcc_db_total_size_in_use_in_bytes", 900);
     expect("quota", HEALTH_FAILED, "n1 uses 90%");
+}
+
+/* Sample i is taken at i * 10 s, and the report 10 s after the last. */
+static void grow(uint64_t used_bytes, uint64_t bytes_per_s)
+{
+    responses[0].stats.unix_ms = SAMPLES * 10'000;
+    for (size_t i = 0; i < SAMPLES; i++) {
+        responses[0].samples[i].unix_ms = i * 10'000;
+        responses[0].samples[i].store_bytes = used_bytes - (SAMPLES - i) * 10 * bytes_per_s;
+    }
+    set(0, "etcd_server_quota_backend_bytes", 10'000'000);
+    set(0, "etcd_mvcc_db_total_size_in_use_in_bytes", used_bytes);
+}
+
+static const char *detail_of(const char *check)
+{
+    assess();
+    for (size_t i = 0; i < report.finding_count; i++)
+        if (strcmp(report.findings[i].check, check) == 0 && report.findings[i].detail)
+            return report.findings[i].detail;
+    return "";
+}
+
+Test(health, a_filling_store_gets_a_forecast)
+{
+    grow(4'000'000, 10'000);
+    expect("quota", HEALTH_WARNING, "growing by 10 kB/s, and will be full in about 10 min");
+    grow(4'000'000, 500);
+    expect("quota", HEALTH_OK, "will be full in about 3 h");
+    grow(4'000'000, 10'000);
+    responses[0].samples[SAMPLES - 20].store_bytes = 4'000'000; /* before a compaction */
+    expect("quota", HEALTH_OK, "79% of its quota");
+    cr_assert_str_eq(detail_of("quota"), "");
+}
+
+Test(health, the_culprit_is_named_only_while_it_writes)
+{
+    Holdfastpb__Flow flow = HOLDFASTPB__FLOW__INIT, *list = &flow;
+    Holdfastpb__Traffic traffic = {
+        .n_clients = 1, .clients = &list, .n_prefixes = 1, .prefixes = &list
+    };
+    flow.user = pb_of_slice(slice_of_text("a\nb"));
+    flow.address = text("10.0.0.7");
+    flow.prefix = pb_of_slice(slice_of_text("logs/1"));
+    flow.written_bytes = 2000;
+    responses[1].stats.traffic = responses[2].stats.traffic = &traffic;
+    responses[0].stats.growing_prefix = pb_of_slice(slice_of_text("logs/"));
+    grow(9'000'000, 0);
+    cr_assert_str_eq(detail_of("quota"),
+                     "Most of the growth is under \"logs/\". Top writer: a\\nb at "
+                     "10.0.0.7, with 4.0 kB in the last minute.");
+    responses[0].stats.is_nospace_scoped = true;
+    responses[0].stats.nospace_prefixes = &responses[0].stats.growing_prefix;
+    responses[0].stats.n_nospace_prefixes = 1;
+    expect("alarms", HEALTH_FAILED, "NOSPACE");
+    cr_assert(strstr(detail_of("alarms"), "applies to \"logs/\". Top writer: a"));
+    flow.prefix = pb_of_slice(slice_of_text("leases/"));
+    cr_assert_null(strstr(detail_of("alarms"), "10.0.0.7"));
+    cr_assert_null(strstr(detail_of("quota"), "10.0.0.7"));
 }
 
 Test(health, capacity)
