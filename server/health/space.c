@@ -3,6 +3,7 @@
 
 #include "base/escape.h"
 #include "base/number.h"
+#include "base/prefix.h"
 #include "proto/pb_value.h"
 #include "server/health/internal.h"
 
@@ -39,18 +40,37 @@ static const struct flow *top_writer(const struct health_flows *clients)
     return top;
 }
 
-/* Once the runaway has stopped, the top writer is an innocent one that writes elsewhere. */
-static void writer_describe(struct buffer *text, const struct health *h, struct slice prefix)
+static double written_under(const struct health *h, struct slice prefix)
+{
+    return flows_total(h->prefixes.items, h->prefixes.count, FLOW_WRITTEN_BYTES, prefix);
+}
+
+static bool is_majority(const struct health *h, double written_bytes)
+{
+    return 2 * written_bytes > written_under(h, (struct slice){});
+}
+
+static struct slice most_written(const struct health_flows *prefixes)
+{
+    struct weighted_key keys[FLOWS_MAX];
+    for (size_t i = 0; i < prefixes->count; i++)
+        keys[i] = (struct weighted_key){ prefixes->items[i].prefix,
+                                         (uint64_t)prefixes->items[i].counts[FLOW_WRITTEN_BYTES] };
+    return prefix_dominant(keys, prefixes->count, true);
+}
+
+/* Once a runaway has stopped, the top writer is an innocent one, so it is named only if it may be
+ * to blame. */
+static void writer_describe(struct buffer *text, const struct health *h, bool may_be_to_blame)
 {
     const struct flow *writer = top_writer(&h->clients);
-    double all =
-        flows_total(h->prefixes.items, h->prefixes.count, FLOW_WRITTEN_BYTES, slice_of("", 0));
-    double under = flows_total(h->prefixes.items, h->prefixes.count, FLOW_WRITTEN_BYTES, prefix);
     char size[NUMBER_SIZE_TEXT_BYTES];
-    if (!writer || under * 2 <= all) {
-        buffer_add_text(text, prefix.size > 0 ? " Most writes of the last minute went elsewhere, "
-                                                "or there were none."
-                                              : " Nothing was written in the last minute.");
+    if (!h->has_traffic)
+        return;
+    if (!writer) {
+        buffer_add_text(text, " Nothing was written in the last minute.");
+    } else if (!may_be_to_blame) {
+        buffer_add_text(text, " Most writes of the last minute went elsewhere.");
     } else if (writer->address.size == 0) {
         buffer_add_text(text, " No single writer stands out.");
     } else {
@@ -61,33 +81,61 @@ static void writer_describe(struct buffer *text, const struct health *h, struct 
     }
 }
 
-/* Adds the names to the last finding. `prefixes` may be empty. */
-static void culprit_note(struct health *h, char detail[static HEALTH_DETAIL_BYTES],
-                         const char *label, const ProtobufCBinaryData *prefixes, size_t count)
+/* Gives the last finding a detail. Returns false if it is complete, since there are no names. */
+static bool detail_begin(struct health *h, char detail[static HEALTH_DETAIL_BYTES],
+                         struct buffer *ret_text)
 {
-    struct buffer text = buffer_text(detail, HEALTH_DETAIL_BYTES);
+    *ret_text = buffer_text(detail, HEALTH_DETAIL_BYTES);
     h->findings[h->finding_count - 1].detail = detail;
-    if (h->is_restricted) {
-        buffer_add_text(&text, "Only root can see the prefix and the writer.");
-        return;
-    }
-    buffer_add_text(&text, count > 0 ? label : "No prefix stands out");
-    for (size_t i = 0; i < count; i++)
-        buffer_add_format(&text, "%s \"%s\"", i > 0 ? "," : "",
-                          TERMINAL_BYTES(slice_of_pb(prefixes[i])));
-    buffer_add_text(&text, ".");
-    if (h->has_traffic)
-        writer_describe(&text, h, count > 0 ? slice_of_pb(prefixes[count - 1]) : slice_of("", 0));
+    if (h->is_restricted)
+        buffer_add_text(ret_text, "Only root can see the prefix and the writer.");
+    return !h->is_restricted;
 }
 
 /* A member that has restarted knows less of the growth than the others. */
-static void growth_note(struct health *h)
+static struct slice growing_prefix(const struct health *h)
 {
-    const ProtobufCBinaryData *prefix = nullptr;
+    struct slice prefix = {};
     for (const struct health_member *m = h->members; m < h->members + h->count; m++)
-        if (m->report && m->report->growing_prefix.len > 0 && (!prefix || m == h->leader))
-            prefix = &m->report->growing_prefix;
-    culprit_note(h, h->growth_detail, "Most of the growth is under", prefix, prefix != nullptr);
+        if (m->report && m->report->growing_prefix.len > 0 && (prefix.size == 0 || m == h->leader))
+            prefix = slice_of_pb(m->report->growing_prefix);
+    return prefix;
+}
+
+/* The growth is sampled over up to half of the quota, so a new runaway shows in the traffic first.
+ */
+static void growth_note(struct health *h, bool is_filling)
+{
+    struct slice prefix = growing_prefix(h), busy = most_written(&h->prefixes);
+    bool is_written = prefix.size > 0 && is_majority(h, written_under(h, prefix));
+    bool names_busy = is_filling && !is_written && busy.size > 0;
+    struct buffer text;
+    if (!detail_begin(h, h->growth_detail, &text))
+        return;
+    if (prefix.size > 0)
+        buffer_add_format(&text, "Most of the growth is under \"%s\".", TERMINAL_BYTES(prefix));
+    else if (!names_busy)
+        buffer_add_text(&text, "No prefix stands out.");
+    if (names_busy)
+        buffer_add_format(&text, "%sMost writes of the last minute went to \"%s\".",
+                          prefix.size > 0 ? " " : "", TERMINAL_BYTES(busy));
+    writer_describe(&text, h, is_written || is_filling || prefix.size == 0);
+}
+
+static void scopes_note(struct health *h, const Holdfastpb__MemberStatsResponse *report)
+{
+    struct buffer text;
+    double written = 0;
+    if (!detail_begin(h, h->nospace_detail, &text))
+        return;
+    buffer_add_text(&text, "Other writes continue.");
+    for (size_t i = 0; i < report->n_nospace_prefixes; i++) {
+        struct slice scope = slice_of_pb(report->nospace_prefixes[i]);
+        buffer_add_format(&text, "%s \"%s\"%s", i == 0 ? " The alarm applies to" : "",
+                          TERMINAL_BYTES(scope), i + 1 < report->n_nospace_prefixes ? "," : ".");
+        written += written_under(h, scope);
+    }
+    writer_describe(&text, h, is_majority(h, written));
 }
 
 void health_check_nospace(const struct check *c)
@@ -98,8 +146,7 @@ void health_check_nospace(const struct check *c)
             health_note(c, HEALTH_FAILED,
                         "Stop the writer, delete its keys and compact (runbook: HoldfastNoSpace).",
                         "NOSPACE: the cluster rejects puts under the prefix that filled it");
-            culprit_note(h, h->nospace_detail, "Other writes continue. The alarm applies to",
-                         m->report->nospace_prefixes, m->report->n_nospace_prefixes);
+            scopes_note(h, m->report);
             return;
         }
         if (health_is_set(m, "holdfast_alarm_nospace")) {
@@ -194,6 +241,6 @@ void health_check_quota(const struct check *c)
     else
         health_note(c, HEALTH_OK, "", "no quota is set");
     if (is_high || is_filling)
-        growth_note(h);
+        growth_note(h, is_filling);
     health_check_full_quotas(c);
 }

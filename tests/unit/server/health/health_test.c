@@ -415,6 +415,8 @@ Test(health, the_culprit_is_named_only_while_it_writes)
     flow.prefix = pb_of_slice(slice_of_text("leases/"));
     cr_assert_null(strstr(detail_of("alarms"), "10.0.0.7"));
     cr_assert_null(strstr(detail_of("quota"), "10.0.0.7"));
+    grow(9'000'000, 10'000);
+    cr_assert(strstr(detail_of("quota"), "went to \"leases/\". Top writer: a"));
 }
 
 Test(health, capacity)
