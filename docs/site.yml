@@ -39,6 +39,7 @@ nav:
       - Production checklist: docs/production-checklist.md
       - Sizing: docs/sizing.md
       - Monitoring: docs/monitoring.md
+      - Usage and quotas: docs/usage.md
       - Securing a cluster: docs/security.md
       - Add an application: docs/how-to/add-an-application.md
       - Renew a certificate: docs/how-to/renew-certificates.md

@@ -80,7 +80,7 @@ jepsen-mutants: have-e2e
 ##@ Conformance (docs/internals/testing.md)
 
 SUITES := common cli clients failover gateway metrics operation compatibility fuzz patroni vitess kubernetes \
-	apiserver recipes programs deployers swap age stores tls h2spec
+	runaways apiserver recipes programs deployers swap age stores tls h2spec
 .PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
 peers: ## build etcd 3.7 and its tools into build/peers
@@ -144,6 +144,9 @@ conformance-age: $(B)/tests/interop/age/open
 
 conformance-stores: $(B)/tests/unit/backup
 	@$(PYTEST) tests/interop/stores $(if $(PATTERN),-k '$(PATTERN)')
+
+conformance-runaways:
+	@tests/interop/kubernetes/runaways $(B)/holdfastd
 
 $(addprefix conformance-,patroni vitess kubernetes apiserver programs tls h2spec): conformance-%:
 	@tests/interop/$*/run $(B)/holdfastd
