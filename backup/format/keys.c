@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "backup/format/bech32.h"
+#include "base/bom.h"
 
 #define SIGNER_PREFIX      "holdfast"
 #define SIGNING_KEY_PREFIX "HOLDFAST-SECRET-KEY-"
@@ -31,6 +32,7 @@ static bool signer_add(struct backup_keys *keys, const char *text)
 
 bool keys_add(struct backup_keys *keys, const char *line)
 {
+    line += bom_bytes(slice_of_text(line)); /* key files may be concatenated */
     if (text_has_prefix(line, "# " SIGNER_PREFIX "1"))
         return signer_add(keys, line + 2);
     if (line[0] == '#' || line[0] == '\0')

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "backup/repository/token.h"
+#include "base/bom.h"
 
 enum { ARENA_BYTES_MAX = 16 * S3_PROFILE_FILE_BYTES_MAX };
 
@@ -112,6 +113,7 @@ bool s3_profiles_parse(struct s3_profiles *profiles, struct slice text,
                        enum s3_profile_format format, struct error *error)
 {
     struct parser p = { .profiles = profiles, .format = format, .parent = "", .error = error };
+    text = slice_from(text, bom_bytes(text));
     for (size_t number = 1; text.size > 0; number++) {
         const uint8_t *start = text.data, *end = memchr(start, '\n', text.size);
         size_t size = end != NULL ? (size_t)(end - start) + 1 : text.size;

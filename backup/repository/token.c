@@ -6,6 +6,7 @@
 
 #include "backup/repository/exchange.h"
 #include "backup/repository/json.h"
+#include "base/bom.h"
 #include "cloud.pb-c.h"
 
 enum { METADATA_CONNECT_MS = 1000 };
@@ -25,6 +26,7 @@ bool token_file_read(const char *path, struct token *ret_token, struct error *er
     fclose(file);
     if (size == sizeof ret_token->text)
         return error_set(error, "%s is too large to hold credentials", path);
+    size = bom_remove(ret_token->text, size);
     while (size > 0 && strchr(" \t\r\n", ret_token->text[size - 1]) != NULL)
         size--;
     ret_token->text[size] = '\0';

@@ -46,10 +46,9 @@ static X509 *renamed_if_ambiguous(X509 *cert)
 }
 
 /* Only the extended key usage counts, in each certificate that has one. */
-static bool usage_check(X509_STORE_CTX *store)
+static bool usage_check(X509_STORE_CTX *store, bool is_client)
 {
-    const SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
-    uint32_t accepted = XKU_ANYEKU | (SSL_is_server(ssl) ? XKU_SSL_CLIENT : XKU_SSL_SERVER);
+    uint32_t accepted = XKU_ANYEKU | (is_client ? XKU_SSL_CLIENT : XKU_SSL_SERVER);
     STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(store);
     for (int i = 0; i < sk_X509_num(chain); i++) {
         if (!(X509_get_extended_key_usage(sk_X509_value(chain, i)) & accepted)) {
@@ -60,14 +59,14 @@ static bool usage_check(X509_STORE_CTX *store)
     return true;
 }
 
-bool tls_chain_verify(X509_STORE_CTX *store)
+bool tls_chain_verify(X509_STORE_CTX *store, bool is_client)
 {
     X509 *cert = X509_STORE_CTX_get0_cert(store);
     X509 *renamed = renamed_if_ambiguous(cert);
     if (renamed)
         X509_STORE_CTX_set_cert(store, renamed);
     X509_VERIFY_PARAM_set_purpose(X509_STORE_CTX_get0_param(store), X509_PURPOSE_ANY);
-    bool is_valid = X509_verify_cert(store) == 1 && usage_check(store);
+    bool is_valid = X509_verify_cert(store) == 1 && usage_check(store, is_client);
     X509_STORE_CTX_set_cert(store, cert);
     X509_free(renamed); /* the chain has a reference of its own */
     return is_valid;

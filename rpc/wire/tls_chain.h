@@ -15,7 +15,7 @@
 /* For X509_STORE_set_get_issuer. */
 int tls_chain_issuer(X509 **ret_issuer, X509_STORE_CTX *store, X509 *cert);
 
-/* Replaces X509_verify_cert in a verification callback of libssl. On failure, the error is set. */
-bool tls_chain_verify(X509_STORE_CTX *store);
+/* Replaces X509_verify_cert, for a client's or a server's chain. On failure, the error is set. */
+bool tls_chain_verify(X509_STORE_CTX *store, bool is_client);
 
 #endif

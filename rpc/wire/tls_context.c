@@ -67,7 +67,7 @@ bool tls_cert_common_name(X509 *cert, char ret_name[TLS_NAME_BYTES])
     return is_valid;
 }
 
-static bool matches_cn(X509 *cert, const char *name)
+bool tls_cert_has_cn(X509 *cert, const char *name)
 {
     char cn[TLS_NAME_BYTES];
     return tls_cert_common_name(cert, cn) && strcmp(cn, name) == 0;
@@ -126,14 +126,15 @@ static int verify(X509_STORE_CTX *store, void *arg)
         X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED);
         return 0;
     }
-    if (!tls_chain_verify(store))
+    const SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+    if (!tls_chain_verify(store, SSL_is_server(ssl)))
         return 0;
     X509 *cert = X509_STORE_CTX_get0_cert(store);
     int error = X509_V_OK;
     if (is_revoked(rules, cert, X509_STORE_CTX_get0_chain(store)))
         error = X509_V_ERR_CERT_REVOKED;
     else if (is_configured(rules->allowed_cns) &&
-             !matches_any(cert, rules->allowed_cns, matches_cn))
+             !matches_any(cert, rules->allowed_cns, tls_cert_has_cn))
         error = X509_V_ERR_APPLICATION_VERIFICATION;
     else if (is_configured(rules->allowed_hostnames) &&
              !matches_any(cert, rules->allowed_hostnames, tls_cert_is_for_host))

@@ -70,6 +70,7 @@ bool tls_cert_common_name(X509 *cert, char ret_name[TLS_NAME_BYTES]);
 
 /* `host` is a name or an address. */
 bool tls_cert_is_for_host(X509 *cert, const char *host);
+bool tls_cert_has_cn(X509 *cert, const char *name);
 
 /* The hash of each file's contents, or zeros if it cannot be read. */
 struct tls_stamps {

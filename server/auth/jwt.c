@@ -72,10 +72,12 @@ static size_t file_read(const char *path, uint8_t *to, struct error *error)
 {
     FILE *file = fopen(path, "rb");
     size_t size = file ? fread(to, 1, KEY_FILE_BYTES_MAX, file) : 0;
-    if (!file)
+    if (!file) {
         error_set(error, "cannot open %.200s: %s", path, strerror(errno));
-    else if (size == 0)
+        error_because(error, CAUSE_NO_KEY);
+    } else if (size == 0) {
         error_set(error, "%.200s is empty or unreadable", path);
+    }
     if (file)
         fclose(file);
     return size;

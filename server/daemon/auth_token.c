@@ -41,14 +41,13 @@ static bool jwt_open_with(struct jwt **ret_jwt, char *text, struct error *error)
     struct jwt_options options = {
         .sign_method = "", .public_key_file = "", .private_key_file = "", .ttl_ms = DEFAULT_TTL_MS
     };
-    struct error cause;
     char *rest = text;
     strsep(&rest, ",");
     while (rest) {
         if (!option_parse(&options, strsep(&rest, ","), error))
             return false;
     }
-    return jwt_open(ret_jwt, &options, &cause) || refuse(error, cause.message, "");
+    return jwt_open(ret_jwt, &options, error) || error_wrap(error, "--auth-token");
 }
 
 bool auth_token_open(struct jwt **ret_jwt, const char *flag, struct error *error)

@@ -7,7 +7,8 @@
 #include "base/error.h"
 #include "server/auth/jwt.h"
 
-/* Parses "simple", which sets *ret_jwt to NULL, or "jwt" and its options. Reads the key files. */
+/* Parses "simple", which sets *ret_jwt to NULL, or "jwt" and its options. Reads the key files;
+ * one that cannot be opened is CAUSE_NO_KEY. */
 bool auth_token_open(struct jwt **ret_jwt, const char *flag, struct error *error) MUST_USE;
 
 #endif

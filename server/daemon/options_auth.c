@@ -6,11 +6,12 @@
 
 #include <openssl/crypto.h>
 
+#include "base/bom.h"
 #include "rpc/wire/addr.h"
 #include "server/daemon/options_internal.h"
 
-/* The longest password, a line ending, a byte that reveals a longer file, and the NUL. */
-enum { TEXT_BYTES = PASSWORD_BYTES_MAX + 4 };
+/* A BOM, the longest password, a line ending, a byte that reveals a longer file, and the NUL. */
+enum { TEXT_BYTES = BOM_BYTES + PASSWORD_BYTES_MAX + 4 };
 
 static bool password_read(const char *path, char ret_text[TEXT_BYTES], struct error *error)
 {
@@ -23,6 +24,7 @@ static bool password_read(const char *path, char ret_text[TEXT_BYTES], struct er
     IGNORE(fclose(file) != 0, "it was only read");
     if (err != 0)
         return error_set(error, "cannot read %.200s: %s", path, strerror(err));
+    size = bom_remove(ret_text, size);
     size -= size > 0 && ret_text[size - 1] == '\n';
     size -= size > 0 && ret_text[size - 1] == '\r';
     ret_text[size] = '\0';

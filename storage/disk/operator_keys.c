@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "base/bom.h"
 #include "base/log.h"
 #include "base/number.h"
 
@@ -39,7 +40,7 @@ static const char *lines_read(FILE *in, struct operator_keys *keks)
     char line[LINE_BYTES_MAX];
     const char *why = NULL;
     while (!why && fgets(line, sizeof line, in)) {
-        size_t size = strcspn(line, "\r\n");
+        size_t size = bom_remove(line, strcspn(line, "\r\n"));
         if (size == 0)
             continue;
         if (keks->count == CIPHER_KEYS_MAX)

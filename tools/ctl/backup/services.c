@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "backup/repository/command.h"
+#include "base/bom.h"
 
 const struct flag backup_services_flag = FLAG(
     "services", FLAG_TEXT, "", "file listing the backup and restore commands of other services");
@@ -94,7 +95,7 @@ bool services_read(struct services *s, const char *path, struct ctl_error *ret_e
     if (!is_read)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--services: cannot read %.300s: %s", path,
                         file == NULL ? strerror(errno) : "file too large");
-    s->text[size] = '\0';
+    s->text[bom_remove(s->text, size)] = '\0';
     char *rest = s->text;
     for (char *line = strsep(&rest, "\n"); line != NULL; line = strsep(&rest, "\n")) {
         line = trimmed(line);
