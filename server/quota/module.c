@@ -292,7 +292,10 @@ static void quota_on_turn(struct node *node)
 
 static void quota_on_status(struct node *node, const struct raft_status *before)
 {
+    struct quotas *quotas = keyspace_quotas(node->keyspace);
     (void)before;
+    for (size_t i = 0; i < quotas->count; i++) /* only a leader keeps it up to date */
+        quotas->items[i].meter.low_bytes = 0;
     node->quota->needs_review = true;
     node->quota->reviewed_sample = 0;
 }

@@ -118,6 +118,8 @@ CASES = {
     "Operations/Maintenance": [({"id": 1}, ROOT)],
     "Operations/MemberStats": FOR_USERS,
     "Operations/MemberReplace": FOR_ROOT,
+    "Operations/QuotaSet": FOR_ROOT,
+    "Operations/Quotas": FOR_ROOT,
     "Operations/Repair": FOR_ROOT,
     "Operations/Repairs": FOR_USERS,
     "Operations/Replay": FOR_ROOT,

@@ -69,6 +69,8 @@ static const struct step {
     { "Operations/Maintenance", "{'id':1}", GRPC_NOT_FOUND },
     { "Operations/MemberReplace", "{}", GRPC_NOT_FOUND },
     { "Operations/MemberStats", "{}", GRPC_OK },
+    { "Operations/QuotaSet", "{'prefix':'aaaa','keys_max':9}", GRPC_OK },
+    { "Operations/Quotas", "{}", GRPC_OK },
     { "Operations/Repair", "{'success':[{'request_put':{'key':'bbbb'}}]}", GRPC_OK },
     { "Operations/Repairs", "{}", GRPC_OK },
     { "Operations/Replay", "{}", GRPC_OK },
