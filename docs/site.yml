@@ -55,7 +55,6 @@ nav:
       - Upgrade from 1.0.0-rc.1: docs/upgrade-from-rc1.md
       - Runbook: docs/runbook.md
       - Diagnose a cluster: docs/how-to/diagnose-a-cluster.md
-      - Recover from a full quota: docs/how-to/free-space.md
       - Recover from quorum loss: docs/how-to/recover-from-quorum-loss.md
       - Backups: docs/backup.md
       - Object stores: docs/object-stores.md

@@ -3,10 +3,10 @@
 
 #include <inttypes.h>
 
+#include "base/byte_size.h"
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/number.h"
-#include "base/size.h"
 #include "proto/etcd_error.h"
 #include "proto/pb_value.h"
 #include "tools/ctl/cli/output.h"
@@ -168,9 +168,9 @@ static bool limits_read(const struct ctl *ctl, Holdfastpb__QuotaSetRequest *r,
     const char *bytes = ctl_flag_text(&ctl->args, &bytes_flag);
     int64_t keys = ctl_flag_int(&ctl->args, &keys_flag);
     if (ctl_flag_is_given(&ctl->args, &bytes_flag) &&
-        (!size_parse(bytes, &r->bytes_max) || r->bytes_max == 0))
+        (!byte_size_parse(bytes, &r->bytes_max) || r->bytes_max == 0))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "invalid --bytes \"%s\": use a positive size, such as 500MB or 1GiB",
+                        "invalid --bytes \"%s\": use " BYTE_SIZE_SYNTAX ", above 0",
                         TERMINAL_TEXT(bytes));
     if (ctl_flag_is_given(&ctl->args, &keys_flag) && keys < 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
