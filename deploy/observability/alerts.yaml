@@ -102,6 +102,17 @@ groups:
           summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its quota"
           runbook: docs/runbook.md#holdfaststorefillsup
 
+      - alert: HoldfastQuotaFull
+        expr: |
+          max by (cluster, job, namespace, prefix) (
+            holdfast_quota_full{job!=""} and ignoring (prefix) holdfast_standby{job!=""} == 0
+          ) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.prefix }} has reached its quota, and refuses new keys"
+          runbook: docs/runbook.md#holdfastquotafull
+
       - alert: HoldfastDiskLow
         expr: holdfast_disk_free_bytes{job!=""} > 0 < 2e9
         for: 1m

@@ -137,7 +137,7 @@ static const struct flag *const flags[] = {
            "how often to verify all data on disk, at 8 MiB/s; 0 disables it", .max = UINT32_MAX),
     OPTION(
         quota_text, "quota-backend-bytes", FLAG_TEXT, "0",
-        "store size at which puts are refused, in bytes or as 80% of the disk; 0: 2 GiB; -1: none",
+        "store size at which NOSPACE is raised, in bytes or as 80% of the disk; 0: 2 GiB; -1: none",
         .tag = OPTIONS_NUMERIC_TEXT),
     OPTION(compaction_mode, "auto-compaction-mode", FLAG_TEXT, "periodic",
            "unit of --auto-compaction-retention: periodic (time) or revision"),

@@ -149,7 +149,8 @@ def test_quorum_loss_with_a_survivor_behind_the_backup(prod):
 def test_full_quota(prod):
     prod.on(MEMBERS, "echo quota-backend-bytes: 8000000 >>/etc/holdfast/holdfast.yaml; systemctl restart holdfast")
     prod.sh("until holdfastctl alarm list | grep NOSPACE; do openssl rand 400000 | holdfastctl put reports/1 || :; done")
-    prod.follow("free-space")
+    for step in steps_of("usage.md"):
+        prod.take(step)
 
 
 def test_witness(machines):

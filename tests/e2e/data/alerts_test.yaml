@@ -295,6 +295,23 @@ tests:
               summary: n1 has different data from another member
               runbook: docs/runbook.md#holdfaststatediffers
 
+  - name: one of two prefixes has reached its quota
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_standby{job="kv",instance="n1"}', values: '0x20'}
+      - {series: 'holdfast_standby{job="kv",instance="n2"}', values: '0x20'}
+      - {series: 'holdfast_quota_full{job="kv",instance="n1",prefix="a/"}', values: '1x20'}
+      - {series: 'holdfast_quota_full{job="kv",instance="n2",prefix="a/"}', values: '1x20'}
+      - {series: 'holdfast_quota_full{job="kv",instance="n1",prefix="b/"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HoldfastQuotaFull
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv, prefix: a/}
+            exp_annotations:
+              summary: a/ has reached its quota, and refuses new keys
+              runbook: docs/runbook.md#holdfastquotafull
+
   - name: a disk is full, slow and damaged
     interval: 1m
     input_series:
