@@ -1,8 +1,11 @@
 // backups.js: the Backups view, which shows the state of the archive and what can be restored from it.
 
+import { describe } from "./api.js";
 import { cluster, onChange, requestStats, statOf } from "./cluster.js";
-import { bytes, h, headRow, number, timestamp, show, span } from "./dom.js";
+import { command, ctl, field, inlineCommand, sentence } from "./commands.js";
+import { bytes, fact, freshness, h, headRow, note, timestamp, show, span } from "./dom.js";
 
+const POLL_MS = 5000;
 const LISTING_POLL_MS = 500; // while the member lists the repository
 
 // Returns the member whose archive status is shown: the leader or, if there is none, any member.
@@ -27,12 +30,6 @@ function readInventory(i) {
 }
 
 const ago = (ms) => `${span(ms / 1000)} ago`;
-
-// Each word is an element, because browsers would otherwise also wrap a command after a hyphen.
-const command = (text) => h("pre", { class: "text command" }, text.split(" ").map((word, i) => [i > 0 && " ", h("span", null, word)]));
-
-// Guards against shell injection: each member chooses its own URL, and the path in a unix: URL may hold anything.
-const shellSafe = (url) => (/^[\w.:/%[\]-]+$/.test(url) ? url : "URL");
 
 const manual = (page) => h("a", { href: `/console/${page}`, target: "_blank" }, `docs/${page}`);
 
@@ -60,8 +57,9 @@ function timeline(b, view, redraw) {
       h("label", { class: "target" }, `Recovery target: ${target}`,
         h("input", { type: "range", min: first, max: last, value: view.target ?? last, "aria-valuetext": target,
           oninput: (event) => { view.target = Number(event.target.value); redraw(); } })),
-      h("p", null, "To bring back the keys under a prefix, run this with the operator's context:"),
-      command(`holdfastctl restore --prefix PREFIX --time "${target}"`)]);
+      field("Prefix to bring back", view, "prefix", redraw),
+      view.prefix ? command(ctl(["restore", `--prefix=${view.prefix}`, `--time=${target}`]))
+        : h("p", { class: "quiet" }, "Enter a prefix for the command that restores its keys to this target.")]);
 }
 
 const omitted = (count) => count > 0 && h("p", { class: "quiet" }, "Older ones are not shown.");
@@ -69,7 +67,7 @@ const omitted = (count) => count > 0 && h("p", { class: "quiet" }, "Older ones a
 function pointTable({ points, pointsOmitted, error }) {
   if (points.length === 0 && error) return undefined;
   return h("section", { id: "points" }, h("h2", null, h("i", { class: "marker point" }), "Named restore points"),
-    points.length === 0 ? h("p", { class: "quiet" }, "None. Create one with ", h("code", null, "holdfastctl backup mark"), ".") : [
+    points.length === 0 ? h("p", { class: "quiet" }, "None. Create one with ", inlineCommand(ctl(["backup", "mark"], "before-upgrade")), ".") : [
       h("table", null, h("thead", null, headRow(["Name", "Created"], ["Revision"])),
         h("tbody", null, points.map((p) => h("tr", null,
           h("th", { scope: "row", class: "key" }, p.name, !p.isAuthentic && h("span", { class: "warn" }, " (unsigned)")),
@@ -88,14 +86,14 @@ function baseTable({ bases, basesOmitted, since }) {
 }
 
 function inventory(view) {
-  const status = h("code", null, "holdfastctl backup status");
+  const status = inlineCommand(ctl(["backup", "status"]));
   if (cluster.isRestricted) {
     return h("p", { class: "quiet" }, "The archive may reach further back. Older base backups and named restore points " +
       "require the root role, or ", status, " with access to the repository.");
   }
   const error = view.error || view.inventory?.error;
   return [
-    error && h("p", { class: "note", role: "alert" }, `The repository could not be listed completely: ${error}.`),
+    error && note(`The repository could not be listed completely: ${error}.`),
     view.inventory && [
       h("div", { class: "columns" }, pointTable(view.inventory), baseTable(view.inventory)),
       h("p", { class: "quiet" }, `Timeline ${view.inventory.timeline}, as of ${timestamp(view.inventory.at)}. ` +
@@ -104,78 +102,79 @@ function inventory(view) {
   ];
 }
 
-function damageNote(b) {
-  const [text, alert] = b.failureAge > 0
-    ? ["The latest state may be impossible to restore. The leader takes a new base backup, which must then be verified. ",
-      "HoldfastArchiveVerificationFailed"]
-    : ["The archive is damaged, and some earlier points in time may be lost. ", "HoldfastArchiveDamaged"];
-  return (b.failureAge > 0 || b.isDamaged) &&
-    h("p", { class: "note", role: "alert" }, text, h("a", { href: `#/alarms/${alert}` }, "See the runbook"));
+// The findings of `doctor` that are about the backup.
+const isAboutBackup = (f) => /^(backups$|Holdfast(Archive|FenceCheck|Repository))/.test(f.subject);
+
+function findingNote(f) {
+  return h("p", { class: `note ${f.level}`, role: "alert" }, sentence(f.text), ". ", h("a", { href: `#/alarms/${f.subject}` }, "What to do"));
 }
 
+function lastVerified(b) {
+  if (b.failureAge > 0) return `failed ${ago(b.failureAge)}`;
+  if (b.verificationAge === 0) return "unknown";
+  return b.isNeverVerified ? "never" : ago(b.verificationAge);
+}
+
+const heading = (level, text) => h("div", { class: "section-head" }, h("h1", { class: level }, text), freshness(cluster.seenAt));
+
 function archived(b, view, redraw) {
-  const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", null, value));
+  const findings = [...cluster.problems, ...cluster.advice].filter(isAboutBackup);
   return [
-    b.failureAge > 0 ? h("h1", { class: "bad" }, "The backup has failed verification") :
-      h("h1", { class: b.error ? "bad" : b.restorable && !b.isDamaged ? "good" : "warn" },
-        b.restorable ? `Latest restore point: ${timestamp(b.restorable)}` : "No restore point yet"),
-    damageNote(b),
-    b.error && h("p", { class: "note", role: "alert" }, `Repository error: ${b.error}. Retrying. `,
-      h("a", { href: "#/alarms/HoldfastArchiveBehind" }, "See the runbook")),
-    h("dl", { class: "facts" },
-      fact("Archive lag", span(b.behind / 1000)),
-      fact("Last base backup", b.baseAge ? ago(b.baseAge) : "none"),
-      fact("Last verified", b.failureAge ? `failed ${ago(b.failureAge)}` : b.verificationAge ? ago(b.verificationAge) : "unknown")),
+    heading(findings[0]?.level ?? "good", b.failureAge > 0 ? "The backup has failed verification"
+      : b.restorable ? `Latest restore point: ${timestamp(b.restorable)}` : "No restore point yet"),
+    h("div", { class: "content" }, findings.map(findingNote), b.error && note(`Repository error: ${b.error}. Retrying.`),
+      h("dl", { class: "facts" },
+        fact("Archive lag", span(b.behind / 1000)),
+        fact("Last base backup", b.baseAge ? ago(b.baseAge) : "none"),
+        fact("Last verified", lastVerified(b)))),
     b.baseAge > 0 && b.restorable > 0 && !b.failureAge && timeline(b, view, redraw),
     inventory(view),
     h("p", null, "To test a restore into a temporary directory and measure the recovery time, run:"),
-    command("holdfastctl backup drill"),
+    command(ctl(["backup", "drill"])),
+    !b.plainUrl && h("p", { class: "quiet" }, "These commands take the repository and its keys from the operator's context. Without one, add ",
+      h("code", null, "--repository"), " and ", h("code", null, "--keys"), "."),
     h("p", { class: "quiet" }, "See ", manual("recovery.md"), " for point-in-time recovery of a key prefix or the whole cluster."),
   ];
 }
 
 function notArchived() {
   return [
-    h("h1", { class: "warn" }, "No archive is configured"),
+    heading("warn", "No archive is configured"),
     h("p", null, "Set --backup-repository to archive every change outside the cluster and enable point-in-time recovery."),
     h("p", null, "To save a one-off snapshot of all keys and their history, run:"),
-    command(`holdfastctl --endpoints=${shellSafe(cluster.members[0]?.url ?? "")} snapshot save backup.db`),
+    command(ctl(["snapshot", "save"], "backup.db")),
     h("p", { class: "quiet" }, "See ", manual("backup.md"), " for both methods."),
   ];
 }
 
-export function open(root) {
+export function open(root, path, visit) {
   const view = {};
-  let isOpen = true;
-  let isLoading = false;
   const draw = () => {
     const now = sourceMember()?.now;
     const isDamaged = statOf(sourceMember(), "holdfast_archive_damage_age_seconds") > 0;
     const isKnown = cluster.members.some((m) => m.reachable);
-    show(root, now ? archived({ ...now.backup, at: now.at, isDamaged }, view, draw) : isKnown ? notArchived() : h("h1", null, "Backups"));
+    show(root, now ? archived({ ...now.backup, at: now.at, isDamaged }, view, draw) : isKnown ? notArchived() : heading("", "Backups"));
   };
-  const load = async () => {
-    const member = sourceMember();
-    if (!isOpen || isLoading || !member || cluster.isRestricted) return;
-    isLoading = true;
-    let isListing = false;
+  // Returns whether there will soon be more to show.
+  const list = async () => {
+    if (!sourceMember() || cluster.isRestricted) return true;
     try {
-      const response = await requestStats(member, { lists_backups: true });
-      view.inventory = readInventory(response.inventory) ?? view.inventory;
-      view.error = "";
-      isListing = response.inventory?.is_listing;
+      const response = await requestStats(visit, sourceMember(), { lists_backups: true });
+      Object.assign(view, { inventory: readInventory(response.inventory) ?? view.inventory, error: "" });
+      return response.inventory?.is_listing;
     } catch (error) {
-      view.error = error.message;
+      view.error = describe(error);
+      return false;
+    } finally {
+      draw();
     }
-    if (isOpen) draw();
-    if (isListing) await new Promise((resolve) => setTimeout(resolve, LISTING_POLL_MS));
-    isLoading = false;
-    if (isListing && !document.hidden) load();
   };
-  const refresh = () => { draw(); load(); };
-  const unsubscribe = onChange(refresh);
-  refresh();
-  return () => { isOpen = false; unsubscribe(); };
+  const follow = async () => {
+    for (;;) await visit.sleep(await list() ? LISTING_POLL_MS : POLL_MS);
+  };
+  draw();
+  onChange(draw, visit);
+  follow();
 }
 
 export const title = () => "Backups";

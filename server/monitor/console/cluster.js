@@ -3,7 +3,7 @@
 // All requests go to the member that serves the page. It assesses the cluster's health (server/health), and
 // relays the statistics of the other members. The page judges nothing itself.
 
-import { call } from "./api.js";
+import { describe } from "./api.js";
 
 const PERIOD_MS = 5000;
 const HISTORY_MS = 3600 * 1000;
@@ -12,12 +12,19 @@ const NO_HISTORY = String(Number.MAX_SAFE_INTEGER); // as after_ms
 // The bucket bounds of the server's histograms start at 62.5 µs and double (base/histogram.h).
 const FIRST_BOUND_US = 62.5;
 
-export const cluster = {
+// Without an assessment, nothing is claimed.
+const noFindings = () => ({
+  problems: [], // the findings of `doctor` that are alerts or failures, worst first; see readVerdict
+  advice: [],   // its other warnings, and the checks that it could not make
+  passed: [],
+});
+
+const unknownCluster = () => ({
+  ...noFindings(),
   id: "",       // in hexadecimal, as the tools show it
   members: [],  // see updateMember
   spares: [],   // { name, zone, url }; empty if isRestricted
-  headline: { level: "", subject: "Connecting…", text: "" }, // see readVerdict, also for the next three
-  alerts: [],
+  headline: { level: "", subject: "Connecting…", text: "" }, // see readVerdict, also for the next two
   standbys: [],
   witness: undefined,
   recoveries: [], // the Recovery messages, each with a level
@@ -29,13 +36,18 @@ export const cluster = {
   error: "",    // why the cluster state is unavailable
   seenAt: 0,
   leaderChanges: [],   // { at, term, leader }, oldest first
-};
+});
 
-const listeners = new Set();
+// It depends on the user's roles, so it lasts for one session.
+export const cluster = unknownCluster();
 
-export function onChange(fn) {
-  listeners.add(fn);
-  return () => listeners.delete(fn);
+export const forget = () => Object.assign(cluster, unknownCluster());
+
+const changes = new EventTarget(); // a listener that throws stops neither the others nor the polling
+
+// Calls `fn` after each poll, until the visit ends.
+export function onChange(fn, visit) {
+  changes.addEventListener("change", () => fn(), { signal: visit?.signal });
 }
 
 // ---- statistics ----
@@ -68,7 +80,7 @@ function readStats(response) {
   return {
     at: Number(response.unix_ms),
     version: response.version,
-    backup: response.backup && readBackup(response.backup),
+    backup: response.backup && readBackup(response.backup, response.security),
     values: new Map((response.stats ?? []).map((f) => [f.name, Number(f.value ?? 0)])),
     methods: new Map((response.methods ?? []).map((m) => [m.path, {
       started: Number(m.started ?? 0), failed: Number(m.failed ?? 0), counts: readBuckets(m.times),
@@ -79,10 +91,11 @@ function readStats(response) {
   };
 }
 
-function readBackup(b) {
+function readBackup(b, security) {
   return { restorable: Number(b.restorable_ms ?? 0), behind: Number(b.behind_ms ?? 0), baseAge: Number(b.base_age_ms ?? 0),
-    verificationAge: Number(b.verification_age_ms ?? 0), failureAge: Number(b.failed_verification_age_ms ?? 0),
-    error: b.error ?? "" };
+    verificationAge: Number(b.verification_age_ms ?? 0), isNeverVerified: Boolean(b.lacks_verification),
+    failureAge: Number(b.failed_verification_age_ms ?? 0), error: b.error ?? "",
+    plainUrl: security?.has_backup_keys ? undefined : b.repository }; // only if the archive needs no keys
 }
 
 function readSample(s) {
@@ -126,17 +139,17 @@ function ratesBetween(now, before) {
 }
 
 // By default, the response has no history.
-export async function requestStats(member, request) {
+export async function requestStats(visit, member, request) {
   const id = member.id === cluster.self ? "0" : member.id; // a standby is not in its own member list
-  const response = await call("/v3/holdfast/member/stats", { id, after_ms: NO_HISTORY, ...request }, PERIOD_MS);
+  const response = await visit.call("/v3/holdfast/member/stats", { id, after_ms: NO_HISTORY, ...request }, PERIOD_MS);
   if (response.is_unreachable) throw new Error(`${member.name} is unreachable`);
   return response;
 }
 
-async function refreshStats(member) {
+async function refreshStats(visit, member) {
   const last = member.samples.at(-1)?.at ?? 0;
   try {
-    const response = await requestStats(member, { after_ms: String(last) });
+    const response = await requestStats(visit, member, { after_ms: String(last) });
     const now = readStats(response);
     member.rates = member.now && now.at > member.now.at ? ratesBetween(now, member.now) ?? member.rates : member.rates;
     member.now = now;
@@ -155,7 +168,7 @@ async function refreshStats(member) {
 
 const LEVELS = { ok: "good", warning: "warn", unknown: "quiet", failed: "bad" };
 
-const readVerdict = (v) => ({ level: LEVELS[v.status], subject: v.subject ?? "", text: v.text ?? "", fix: v.fix });
+const readVerdict = (v) => ({ status: v.status, level: LEVELS[v.status], subject: v.subject ?? "", text: v.text ?? "", fix: v.fix });
 
 function updateMember(verdict, state) {
   const old = memberOf(verdict.id);
@@ -175,8 +188,8 @@ function updateMember(verdict, state) {
   });
 }
 
-async function refreshAssessment() {
-  const { header, assessment: a } = await call("/v3/holdfast/member/stats", { assesses: true }, PERIOD_MS);
+async function refreshAssessment(visit) {
+  const { header, assessment: a } = await visit.call("/v3/holdfast/member/stats", { assesses: true }, PERIOD_MS);
   const { members = [], spares = [] } = a.view.state;
   cluster.id = BigInt(header.cluster_id ?? 0).toString(16).padStart(16, "0");
   cluster.self = header.member_id;
@@ -184,7 +197,10 @@ async function refreshAssessment() {
   cluster.isRestricted = Boolean(a.view.is_restricted);
   cluster.isStandby = Boolean(a.view.is_read_only);
   cluster.headline = readVerdict(a.headline);
-  cluster.alerts = (a.alerts ?? []).map(readVerdict);
+  const findings = (...statuses) => (a.findings ?? []).filter((f) => statuses.includes(f.status)).map(readVerdict);
+  cluster.problems = [...(a.alerts ?? []).map(readVerdict), ...findings("failed")].sort((x, y) => (y.level === "bad") - (x.level === "bad"));
+  cluster.advice = [...findings("warning"), ...findings("unknown")];
+  cluster.passed = findings("ok");
   cluster.standbys = (a.standbys ?? []).map(readVerdict);
   cluster.witness = a.witness && { ...readVerdict(a.witness), problem: a.view.state.witness.problem };
   cluster.recoveries = (a.recoveries ?? []).map((r) => ({ ...r, level: LEVELS[r.status] }));
@@ -195,47 +211,45 @@ async function refreshAssessment() {
     : (a.members ?? []).map((verdict) => updateMember(verdict, members.find((m) => m.id === verdict.id)));
 }
 
-export const findings = () => (cluster.isStale ? [] : cluster.alerts);
-
 export const memberOf = (id) => cluster.members.find((m) => m.id === id);
 
 // Returns one of a member's current statistics, or 0 if the member is unknown or did not respond.
 export const statOf = (member, name) => (member?.reachable && member.now.values.get(name)) || 0;
 
-// Returns the leader history that reaches furthest back.
-function longestLeaderHistory() {
-  const all = cluster.members.map((m) => m.leaderChanges).filter((r) => r.length > 0);
-  return all.sort((a, b) => a[0].at - b[0].at)[0] ?? [];
+// Only a running member knows the recent leaders. The others may remember earlier ones.
+function leaderHistory() {
+  const source = [cluster.leader, cluster.self].map(memberOf).find((m) => m?.reachable);
+  const recent = source?.leaderChanges ?? [];
+  const earlier = cluster.members.map((m) => m.leaderChanges.filter((r) => r.term < (recent[0]?.term ?? 0)));
+  const longest = earlier.filter((list) => list.length > 0).sort((a, b) => a[0].at - b[0].at)[0] ?? [];
+  return [...longest, ...recent];
 }
 
-async function refresh() {
-  await refreshAssessment();
-  await Promise.all(cluster.members.filter((m) => m.hasReport).map(refreshStats));
-  cluster.isStale = false;
-  cluster.error = "";
-  cluster.leaderChanges = longestLeaderHistory();
-  cluster.seenAt = Date.now();
-}
-
-let timer = 0;
-
-async function poll() {
-  clearTimeout(timer);
+async function refresh(visit) {
+  const at = Date.now();
   try {
-    await refresh();
+    await refreshAssessment(visit);
+    await Promise.all(cluster.members.filter((m) => m.hasReport).map((m) => refreshStats(visit, m)));
+    Object.assign(cluster, { isStale: false, error: "", leaderChanges: leaderHistory(), seenAt: at });
   } catch (error) {
-    cluster.error = error.name === "TypeError" ? "this member is unreachable" : error.message;
-    cluster.isStale = true;
-    for (const member of cluster.members) member.reachable = false;
+    Object.assign(cluster, { isStale: true, error: describe(error) }, noFindings());
+    for (const member of cluster.members) Object.assign(member, { reachable: false, rates: undefined });
   }
-  clearTimeout(timer);
-  if (!document.hidden) timer = setTimeout(poll, PERIOD_MS);
-  for (const fn of listeners) fn(); // last, so that a view that throws cannot stop the polling
 }
 
-export function begin() {
-  document.addEventListener("visibilitychange", () => !document.hidden && poll());
-  poll();
+// Polls until the session ends.
+export async function follow(session) {
+  for (; ; await session.sleep(PERIOD_MS)) {
+    await refresh(session);
+    changes.dispatchEvent(new Event("change"));
+  }
 }
+
+// Each member chooses its own URL, which may be that of a Unix socket.
+const webUrl = (member) => /^https?:\/\/[\w.:[\]-]+$/.test(member?.url) && member.url;
+
+export const selfUrl = () => webUrl(memberOf(cluster.self)) || location.origin;
+
+export const otherUrls = () => cluster.members.filter((m) => m.id !== cluster.self).map(webUrl).filter(Boolean);
 
 export const nameOf = (id) => memberOf(id)?.name ?? `member ${BigInt(id).toString(16)}`;

@@ -27,8 +27,14 @@ static const uint8_t api_js[] = {
 static const uint8_t backups_js[] = {
 #embed "server/monitor/console/backups.js"
 };
+static const uint8_t bytes_js[] = {
+#embed "server/monitor/console/bytes.js"
+};
 static const uint8_t cluster_js[] = {
 #embed "server/monitor/console/cluster.js"
+};
+static const uint8_t commands_js[] = {
+#embed "server/monitor/console/commands.js"
 };
 static const uint8_t diff_js[] = {
 #embed "server/monitor/console/diff.js"
@@ -38,6 +44,9 @@ static const uint8_t dom_js[] = {
 };
 static const uint8_t forms_js[] = {
 #embed "server/monitor/console/forms.js"
+};
+static const uint8_t history_js[] = {
+#embed "server/monitor/console/history.js"
 };
 static const uint8_t incidents_js[] = {
 #embed "server/monitor/console/incidents.js"
@@ -51,6 +60,9 @@ static const uint8_t kubernetes_js[] = {
 static const uint8_t leases_js[] = {
 #embed "server/monitor/console/leases.js"
 };
+static const uint8_t login_js[] = {
+#embed "server/monitor/console/login.js"
+};
 static const uint8_t main_js[] = {
 #embed "server/monitor/console/main.js"
 };
@@ -60,6 +72,9 @@ static const uint8_t overview_js[] = {
 static const uint8_t recovery_js[] = {
 #embed "server/monitor/console/recovery.js"
 };
+static const uint8_t runbook_js[] = {
+#embed "server/monitor/console/runbook.js"
+};
 static const uint8_t strips_js[] = {
 #embed "server/monitor/console/strips.js"
 };
@@ -68,6 +83,9 @@ static const uint8_t users_js[] = {
 };
 static const uint8_t value_js[] = {
 #embed "server/monitor/console/value.js"
+};
+static const uint8_t visit_js[] = {
+#embed "server/monitor/console/visit.js"
 };
 static const uint8_t watch_js[] = {
 #embed "server/monitor/console/watch.js"
@@ -102,20 +120,26 @@ static const struct console_file {
     { "/console/alarms.js", js_type, alarms_js, sizeof alarms_js },
     { "/console/api.js", js_type, api_js, sizeof api_js },
     { "/console/backups.js", js_type, backups_js, sizeof backups_js },
+    { "/console/bytes.js", js_type, bytes_js, sizeof bytes_js },
     { "/console/cluster.js", js_type, cluster_js, sizeof cluster_js },
+    { "/console/commands.js", js_type, commands_js, sizeof commands_js },
     { "/console/diff.js", js_type, diff_js, sizeof diff_js },
     { "/console/dom.js", js_type, dom_js, sizeof dom_js },
     { "/console/forms.js", js_type, forms_js, sizeof forms_js },
+    { "/console/history.js", js_type, history_js, sizeof history_js },
     { "/console/incidents.js", js_type, incidents_js, sizeof incidents_js },
     { "/console/keys.js", js_type, keys_js, sizeof keys_js },
     { "/console/kubernetes.js", js_type, kubernetes_js, sizeof kubernetes_js },
     { "/console/leases.js", js_type, leases_js, sizeof leases_js },
+    { "/console/login.js", js_type, login_js, sizeof login_js },
     { "/console/main.js", js_type, main_js, sizeof main_js },
     { "/console/overview.js", js_type, overview_js, sizeof overview_js },
     { "/console/recovery.js", js_type, recovery_js, sizeof recovery_js },
+    { "/console/runbook.js", js_type, runbook_js, sizeof runbook_js },
     { "/console/strips.js", js_type, strips_js, sizeof strips_js },
     { "/console/users.js", js_type, users_js, sizeof users_js },
     { "/console/value.js", js_type, value_js, sizeof value_js },
+    { "/console/visit.js", js_type, visit_js, sizeof visit_js },
     { "/console/watch.js", js_type, watch_js, sizeof watch_js },
     { "/console/backup.md", text_type, backup_md, sizeof backup_md },
     { "/console/recovery.md", text_type, recovery_md, sizeof recovery_md },

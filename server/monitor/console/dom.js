@@ -45,6 +45,7 @@ function patch(old, fresh) {
     if (isOurs(name) && old.getAttribute(name) !== value) old.setAttribute(name, value);
   }
   if (old.style.cssText !== fresh.style.cssText) old.style.cssText = fresh.style.cssText;
+  if (old.type === "radio") old.checked = fresh.hasAttribute("checked"); // once clicked, it ignores the attribute
   for (const name of HANDLERS) old[name] = fresh[name];
   patchChildren(old, [...fresh.childNodes]);
 }
@@ -64,6 +65,27 @@ export function show(parent, ...children) {
 export function headRow(texts, numbers = []) {
   return h("tr", null, texts.map((t) => h("th", { scope: "col" }, t)),
     numbers.map((t) => h("th", { scope: "col", class: "number" }, t)));
+}
+
+export const fact = (name, ...value) => h("div", null, h("dt", null, name), h("dd", null, value));
+
+export const note = (...content) => h("p", { class: "note", role: "alert" }, content);
+
+// ---- the age of data ----
+
+const ago = (at) => `${span(Math.max(0, Date.now() - at) / 1000)} ago`;
+
+// Shows the time since `at`, and keeps counting.
+export const age = (at) => h("time", { "data-at": at, title: timestamp(at) }, ago(at));
+
+setInterval(() => {
+  for (const time of document.querySelectorAll("time[data-at]")) time.firstChild.data = ago(Number(time.dataset.at));
+}, 1000);
+
+// Says when data was read, if it has been, and optionally offers to read it again.
+export function freshness(at, reload, source = "") {
+  return h("p", { class: "freshness quiet" }, h("span", null, at > 0 && ["Read ", age(at), source]),
+    reload && h("button", { type: "button", onclick: () => reload() }, "Reload"));
 }
 
 // ---- formatting ----
@@ -113,11 +135,6 @@ export function clock(ms) {
 // repository may claim a time that is beyond the range of Date.
 export function timestamp(ms) {
   return new Date(ms).toJSON()?.replace("T", " ").replace(/\..*/, "Z") ?? "invalid time";
-}
-
-// Joins names as "a, b and c".
-export function list(names) {
-  return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
 
 export function plural(count, one, many = `${one}s`) {

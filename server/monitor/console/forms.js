@@ -1,14 +1,15 @@
-// forms.js: the display formats of a value: text, pretty-printed JSON, Kubernetes object and hex dump.
+// forms.js: the formats in which a value is shown, and those in which it is edited.
+//
+// A display format may indent and abridge. An editor must be exact: parsing its text yields the same bytes.
 
-import { fromText, toText } from "./api.js";
+import { byteOf, fromText, hexOf, toText } from "./bytes.js";
 import { isObject, objectLines } from "./kubernetes.js";
 
 // Indentation is capped, or the output would grow quadratically with the nesting depth.
 const INDENT_LEVELS_MAX = 20;
 
 // Pretty-prints JSON without altering its tokens, so that large numbers keep all their digits.
-export function jsonLines(text) {
-  JSON.parse(text); // throws if the JSON is invalid
+function jsonLines(text) {
   const tokens = text.match(/"(?:\\.|[^"\\])*"|[{}[\],:]|[^\s{}[\],:"]+/g);
   let lines = "";
   let depth = 0;
@@ -27,10 +28,8 @@ export function jsonLines(text) {
   return lines;
 }
 
-const hexOf = (c) => c.charCodeAt(0).toString(16).padStart(2, "0");
-
 // 00000010  7b 22 61 22 …  |{"a"…|
-export function hexLines(value) {
+function hexLines(value) {
   const lines = [];
   for (let at = 0; at < value.length; at += 16) {
     const row = value.slice(at, at + 16);
@@ -38,14 +37,6 @@ export function hexLines(value) {
     lines.push(`${at.toString(16).padStart(8, "0")}  ${numbers}  ${row.replace(/[^ -~]/g, "·")}`);
   }
   return lines.join("\n");
-}
-
-const plainHex = (value) => (Array.from(value, hexOf).join(" ").match(/.{1,48}/g) ?? []).join("\n");
-
-function parseHex(text) {
-  const digits = text.replace(/\s/g, "");
-  if (!/^([0-9a-f]{2})*$/i.test(digits)) throw new Error("expected an even number of hexadecimal digits");
-  return digits.replace(/../g, (pair) => String.fromCharCode(parseInt(pair, 16)));
 }
 
 function isJson(value) {
@@ -56,16 +47,44 @@ function isJson(value) {
   }
 }
 
-// For each format: how to display a value, how to present it for editing, and how to parse the edited text.
-export const FORMATS = {
-  Text: { lines: toText, edit: toText, parse: fromText },
-  JSON: { lines: (v) => jsonLines(toText(v)), edit: (v) => jsonLines(toText(v)), parse: (t) => { JSON.parse(t); return fromText(t); } },
-  Kubernetes: { lines: objectLines }, // read-only
-  Hex: { lines: hexLines, edit: plainHex, parse: parseHex },
-};
+export const FORMATS = { Text: toText, JSON: (value) => jsonLines(toText(value)), Kubernetes: objectLines, Hex: hexLines };
 
 export function formatsOf(value) {
   if (isObject(value)) return ["Kubernetes", "Hex"];
   if (toText(value) === undefined || value.includes("\0")) return ["Hex"];
   return isJson(value) ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
+}
+
+// ---- editing ----
+
+const CR_SYMBOL = "\u240d";
+
+function parseHex(text) {
+  const digits = text.replace(/\s/g, "");
+  if (digits.length % 2 !== 0 || /[^\da-f]/i.test(digits)) throw new Error("Invalid hex: expected two digits for each byte.");
+  return digits.replace(/../g, byteOf);
+}
+
+function jsonDoubt(text) {
+  try {
+    JSON.parse(text.replaceAll(CR_SYMBOL, "\r"));
+    return "";
+  } catch (error) {
+    return `This is not valid JSON: ${error.message}.`;
+  }
+}
+
+// Returns { format, text, parse, hint, doubt }. parse(text) returns the bytes or throws, and doubt(text) says why
+// the user may not want to save them. JSON is edited as it is stored. A text area turns every CR into LF, so a
+// symbol stands in for it.
+export function editorOf(value, format) {
+  const text = format === "Hex" ? undefined : toText(value);
+  if (text === undefined || (text.includes("\r") && text.includes(CR_SYMBOL))) {
+    const lines = Array.from(value, hexOf).join(" ").match(/.{1,48}/g) ?? [];
+    return { format: "Hex", text: lines.join("\n"), parse: parseHex, hint: "Each byte is two hexadecimal digits." };
+  }
+  const doubt = format === "JSON" ? jsonDoubt : undefined;
+  if (!text.includes("\r")) return { format, text, parse: fromText, doubt };
+  return { format, text: text.replaceAll("\r", CR_SYMBOL), parse: (edited) => fromText(edited.replaceAll(CR_SYMBOL, "\r")), doubt,
+    hint: `${CR_SYMBOL} stands for a carriage return. The Enter key adds only a line feed.` };
 }

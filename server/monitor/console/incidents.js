@@ -1,10 +1,10 @@
 // incidents.js: the Changes view, which lists bulk changes with a sample of each. It needs the root role.
 
-import { call, decode, isDenied, readable } from "./api.js";
-import { h, number, show, timestamp } from "./dom.js";
+import { decode, readable } from "./bytes.js";
+import { command, ctl } from "./commands.js";
+import { h, note, number, timestamp } from "./dom.js";
 import { isSecret } from "./kubernetes.js";
 
-const POLL_MS = 5000;
 const ALIKE_PERMILLE = 700;
 
 const text = (base64) => readable(decode(base64));
@@ -42,29 +42,19 @@ function incident(i, all) {
       (i.is_resolved ? " (resolved)" : i.is_ongoing ? " (ongoing)" : "")),
     h("div", { class: "runbook" }, h("p", null, effect(i)), sample(i),
       h("p", { class: "quiet" }, `${facts.filter(Boolean).join(", ")}.`),
-      isOpen(i) && h("p", null, "To undo it: ", h("code", null, `holdfastctl undo ${i.id}`)),
-      isOpen(i) && runs.length > 1 &&
-        h("p", null, "To undo all runs: ", h("code", null, `holdfastctl undo ${runs.map((j) => j.id).join(" ")}`))));
+      isOpen(i) && [h("p", null, "To undo it:"), command(ctl(["undo"], i.id))],
+      isOpen(i) && runs.length > 1 && [h("p", null, "To undo all runs:"), command(ctl(["undo"], ...runs.map((j) => j.id)))]));
 }
 
-export function open(root) {
-  let isShown = true;
-  let timer;
-  const load = async () => {
-    let content;
-    try {
-      const { incidents = [] } = await call("/v3/holdfast/incidents", { with_samples: true });
-      content = incidents.length === 0 ? h("p", { class: "quiet" }, "None. Bursts that delete or overwrite 20 keys or more appear here.")
-        : h("section", null, incidents.map((i) => incident(i, incidents)).reverse());
-    } catch (error) {
-      content = h("p", { class: "note", role: "alert" }, isDenied(error) ? "This list requires the root role." : error.message);
-    }
-    if (!isShown) return;
-    show(root, h("h1", null, "Bulk changes"), content);
-    timer = setTimeout(load, POLL_MS);
-  };
-  load();
-  return () => { isShown = false; clearTimeout(timer); };
+export function open(root, path, visit) {
+  visit.present(root, {
+    title: title(),
+    read: (reading) => reading.call("/v3/holdfast/incidents", { with_samples: true }),
+    render: ({ incidents = [] }) => (incidents.length === 0
+      ? h("p", { class: "quiet" }, "None. Bursts that delete or overwrite 20 keys or more appear here.")
+      : h("section", null, incidents.map((i) => incident(i, incidents)).reverse())),
+    denial: () => note("This list requires the root role."),
+  });
 }
 
 export const title = () => "Bulk changes";

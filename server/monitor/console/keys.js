@@ -3,43 +3,47 @@
 // Each level is loaded when it is expanded, with paginated keys-only ranges. A hundred names take a few
 // requests, regardless of how many keys are below them. Requests cover only the ranges that the user may read.
 
-import { clip, nameForm, rangeOf, readableRanges, requestFor } from "./access.js";
-import { call, decode, endOf, fromPath, fromText, readable, toPath } from "./api.js";
+import { Reader, clip, nameForm, rangeOf, readableRanges, requestFor } from "./access.js";
+import { describe } from "./api.js";
+import { decode, encode, endOf, fromPath, fromReadable, readable, toPath } from "./bytes.js";
 import { h, number, plural, show } from "./dom.js";
 import { valuePane } from "./value.js";
+import { Visit, readEach } from "./visit.js";
 
 const PAGE = 100;
 const BATCH_MAX = 256;
-const COUNT_CONCURRENCY = 4;
 const SEARCH_BATCH = 1000;
 const SEARCH_KEYS = 50000; // a search pauses after this many keys, to limit the load that one click causes
 
-// Keeps its state while other views are shown. `root` is a Level, and `search` a Search that replaces it.
-const tree = { ranges: [], root: undefined, search: undefined, redraw: () => {} };
+// The keys that the user may read, for one tree or one search.
+class Keyspace extends Reader {
+  ranges = undefined;
 
-// Redraws the view if it is open. A request may outlive the view that sent it.
-const redraw = () => tree.redraw();
-
-// Falls back to a serializable read if the cluster has no leader.
-async function range(request) {
-  try {
-    return await call("/v3/kv/range", request, 3000);
-  } catch (error) {
-    if (error.name !== "TimeoutError" && error.status !== 503) throw error;
-    return call("/v3/kv/range", { ...request, serializable: true });
+  // Returns the readable parts of a prefix, from the key `from` on.
+  async rangesBelow(prefix, from = prefix) {
+    this.ranges ??= await readableRanges(this.visit);
+    return clip(this.ranges, rangeOf(from, endOf(prefix)));
   }
-}
 
-// Returns the readable parts of a prefix, from the key `from` on.
-const rangesBelow = (prefix, from = prefix) => clip(tree.ranges, rangeOf(from, endOf(prefix)));
+  // Reads up to `limit` keys with a prefix, starting at `from`. `next` is undefined after the last one.
+  async readKeys(prefix, from, limit) {
+    const [first, second] = await this.rangesBelow(prefix, from);
+    if (!first) return { keys: [], next: undefined };
+    const response = await this.range({ ...requestFor(first), limit: String(limit), keys_only: true });
+    const keys = (response.kvs ?? []).map((kv) => decode(kv.key));
+    return { keys, next: response.more ? `${keys.at(-1)}\0` : second?.from };
+  }
 
-// Reads up to `limit` readable keys with a prefix, starting at `from`. `next` is undefined after the last one.
-async function readKeys(prefix, from, limit) {
-  const [first, second] = rangesBelow(prefix, from);
-  if (!first) return { keys: [], next: undefined };
-  const response = await range({ ...requestFor(first), limit: String(limit), keys_only: true });
-  const keys = (response.kvs ?? []).map((kv) => decode(kv.key));
-  return { keys, next: response.more ? `${keys.at(-1)}\0` : second?.from };
+  async count(prefix) {
+    let count = 0;
+    for (const part of await this.rangesBelow(prefix)) count += Number((await this.range({ ...requestFor(part), count_only: true })).count ?? 0);
+    return count;
+  }
+
+  async has(key) {
+    const isReadable = (await this.rangesBelow(key))[0]?.from === key;
+    return isReadable && Boolean((await this.range({ key: encode(key), count_only: true })).count);
+  }
 }
 
 // Truncates a key after the first "/" that follows the prefix, ignoring one directly after the prefix.
@@ -49,12 +53,12 @@ function nameBelow(prefix, key) {
 }
 
 // Reads a page of names, starting at `from`. Returns { entries, next }; next is undefined on the last page.
-async function readLevel(prefix, from) {
+async function readLevel(keyspace, prefix, from) {
   const entries = [];
   let next = from;
   let batch = 32;
   while (entries.length < PAGE && next !== undefined) {
-    const page = await readKeys(prefix, next, batch);
+    const page = await keyspace.readKeys(prefix, next, batch);
     const before = entries.length;
     for (const key of page.keys) {
       const entry = nameBelow(prefix, key);
@@ -71,67 +75,66 @@ async function readLevel(prefix, from) {
 // ---- the tree ----
 
 class Level {
-  constructor(prefix) {
-    this.prefix = prefix;
-    this.entries = [];
-    this.open = new Map(); // entry key -> its Level
-    this.counts = new Map();
-    this.next = prefix;
-    this.error = undefined;
-    this.isReading = false;
+  entries = [];
+  open = new Map(); // entry key -> its Level
+  counts = new Map();
+  error = undefined;
+  isReading = false;
+
+  constructor(keyspace, prefix, redraw) {
+    Object.assign(this, { keyspace, prefix, redraw, next: prefix });
   }
 
   async read() {
     if (this.isReading || this.next === undefined) return;
     this.isReading = true;
-    redraw();
+    this.redraw();
     try {
-      if (this.prefix === "") tree.ranges = await readableRanges();
-      const { entries, next } = await readLevel(this.prefix, this.next);
+      const { entries, next } = await readLevel(this.keyspace, this.prefix, this.next);
       this.entries.push(...entries);
       this.next = next;
-      this.count(entries.filter((e) => !e.isLeaf));
+      readEach(entries.filter((e) => !e.isLeaf), (e) => this.count(e.key));
     } catch (error) {
       this.error = error;
     }
     this.isReading = false;
-    redraw();
+    this.redraw();
   }
 
-  async count(entries) {
-    const left = [...entries];
-    await Promise.allSettled(Array.from({ length: COUNT_CONCURRENCY }, async () => {
-      for (let e = left.shift(); e; e = left.shift()) {
-        let count = 0;
-        for (const part of rangesBelow(e.key)) count += Number((await range({ ...requestFor(part), count_only: true })).count ?? 0);
-        this.counts.set(e.key, count);
-        redraw();
-      }
-    }));
+  // A count that cannot be read is left out.
+  async count(key) {
+    this.counts.set(key, await this.keyspace.count(key).catch(() => undefined));
+    this.redraw();
+  }
+
+  async expand(key) {
+    this.open.set(key, new Level(this.keyspace, key, this.redraw));
+    await this.open.get(key).read();
+  }
+
+  // Expands the ancestors of a key.
+  async reveal(key) {
+    const entry = this.entries.find((e) => !e.isLeaf && key.startsWith(e.key) && key !== e.key);
+    if (entry && !this.open.has(entry.key)) await this.expand(entry.key);
+    await this.open.get(entry?.key)?.reveal(key);
   }
 }
 
-function rowsOf(level, depth, state, rows = []) {
+function rowsOf(level, depth, rows = []) {
   level.entries.forEach((entry, i) => {
     const below = level.open.get(entry.key);
     rows.push({ entry, level, depth, below, place: i + 1, count: level.counts.get(entry.key) });
-    if (below) rowsOf(below, depth + 1, state, rows);
+    if (below) rowsOf(below, depth + 1, rows);
   });
   if (level.isReading) rows.push({ text: "Loading…", depth });
-  else if (level.error) rows.push({ text: level.error.message, depth, isBad: true });
+  else if (level.error) rows.push({ text: describe(level.error), depth, isBad: true });
   else if (level.next !== undefined) rows.push({ more: level, depth });
   return rows;
 }
 
 function toggle(row) {
-  if (row.below) {
-    row.level.open.delete(row.entry.key);
-    redraw();
-    return;
-  }
-  const below = new Level(row.entry.key);
-  row.level.open.set(row.entry.key, below);
-  below.read();
+  if (row.below) row.level.open.delete(row.entry.key);
+  else row.level.expand(row.entry.key);
 }
 
 function choose(row) {
@@ -154,7 +157,7 @@ function onKey(event, rows, state) {
   else if (event.key === "Enter" || event.key === " ") choose(row);
   else return;
   event.preventDefault();
-  redraw();
+  state.redraw();
   document.getElementById(state.active)?.focus();
 }
 
@@ -170,16 +173,28 @@ function rowView(row, state, rows) {
     "aria-expanded": row.entry && !row.entry.isLeaf && String(Boolean(row.below)),
     "aria-selected": String(row.entry?.key === state.key),
     class: row.more ? "more" : row.entry.isLeaf ? "leaf" : "branch", style: { "--depth": row.depth },
-    onclick: () => { state.active = idOf(row); choose(row); redraw(); },
+    onclick: () => { state.active = idOf(row); choose(row); state.redraw(); },
   }, h("span", { class: "name" }, row.more ? `Next ${PAGE}` : name),
   row.count !== undefined && h("span", { class: "count" }, number(row.count)));
+}
+
+function treeView(root, state) {
+  const rows = rowsOf(root, 0);
+  const places = rows.filter((r) => !r.text);
+  if (rows.length === 0) return h("p", { class: "quiet" }, root.keyspace.ranges.length > 0 ? "No keys." : "You may not read any keys.");
+  return h("ul", { role: "tree", "aria-label": "Keys", onkeydown: (event) => onKey(event, places, state) },
+    rows.map((row) => rowView(row, state, places)));
 }
 
 // ---- search: the API has none, so the console scans the names of the keys ----
 
 class Search {
-  constructor(text) {
-    Object.assign(this, { text, matches: [], scanned: 0, next: "", error: undefined, isReading: false });
+  matches = [];
+  scanned = 0;
+  next = "";
+
+  constructor(keyspace, text, redraw) {
+    Object.assign(this, { keyspace, text, redraw });
   }
 
   async read() {
@@ -187,10 +202,9 @@ class Search {
     this.isReading = true;
     this.error = undefined;
     try {
-      tree.ranges = await readableRanges();
-      while (tree.search === this && this.next !== undefined && this.matches.length < matchesMax && this.scanned < scannedMax) {
-        redraw();
-        const { keys, next } = await readKeys("", this.next, SEARCH_BATCH);
+      while (this.next !== undefined && this.matches.length < matchesMax && this.scanned < scannedMax) {
+        this.redraw();
+        const { keys, next } = await this.keyspace.readKeys("", this.next, SEARCH_BATCH);
         this.matches.push(...keys.filter((key) => key.includes(this.text)));
         this.scanned += keys.length;
         this.next = next;
@@ -199,80 +213,73 @@ class Search {
       this.error = error;
     }
     this.isReading = false;
-    redraw();
+    this.redraw();
   }
 
-  view() {
+  view(onBack) {
     return [
-      h("p", { class: this.error ? "bad" : "quiet", role: "status" }, this.error?.message ??
-        `${plural(this.matches.length, "match", "matches")} in ${plural(this.scanned, "key")}${this.next === undefined ? "." : " so far."}`),
+      h("p", { class: this.error ? "bad" : "quiet", role: "status" }, this.error ? describe(this.error)
+        : `${plural(this.matches.length, "match", "matches")} in ${plural(this.scanned, "key")}${this.next === undefined ? "." : " so far."}`),
       h("ul", { class: "matches" }, this.matches.map((key) =>
         h("li", { class: "key" }, h("a", { href: `#/keys/${toPath(key)}` }, readable(key))))),
       h("p", { class: "actions" },
         !this.isReading && this.next !== undefined && h("button", { type: "button", onclick: () => this.read() }, "Search further"),
-        h("button", { type: "button", onclick: () => { tree.search = undefined; redraw(); } }, "Back to the tree")),
+        h("button", { type: "button", onclick: onBack }, "Back to the tree")),
     ];
   }
 }
 
 // ---- the view ----
 
-// Expands the ancestors of the key in the URL.
-async function reveal(root, key) {
-  let level = root;
-  while (level.entries.length > 0) {
-    const entry = level.entries.find((e) => !e.isLeaf && key.startsWith(e.key) && key !== e.key);
-    if (!entry) return;
-    if (!level.open.has(entry.key)) {
-      level.open.set(entry.key, new Level(entry.key));
-      await level.open.get(entry.key).read();
-    }
-    level = level.open.get(entry.key);
-  }
-}
+export function open(root, path, visit) {
+  const state = { key: fromPath(path), active: "", redraw };
+  const typed = () => fromReadable(root.querySelector("input").value);
+  let list; // a Level or a Search
+  let paneVisit;
 
-export function open(root, path) {
-  const state = { key: fromPath(path), active: "" };
-  const pane = h("article", { class: "value", "data-own": true });
-  const go = (event) => {
-    event.preventDefault();
-    location.hash = `#/keys/${toPath(fromText(new FormData(event.target).get("key")))}`;
-  };
-  const search = (event) => {
-    const text = fromText(new FormData(event.target.form).get("key"));
-    tree.search = text ? new Search(text) : undefined;
-    tree.search?.read();
-    redraw();
-    location.hash = "#/keys/"; // a narrow screen shows either a value or the matches
-  };
-  const restart = () => {
-    tree.search = undefined;
-    tree.root = new Level("");
-    tree.root.read().then(() => reveal(tree.root, state.key));
-  };
-  tree.redraw = () => {
-    const rows = rowsOf(tree.root, 0, state);
-    const places = rows.filter((r) => !r.text);
+  function redraw() {
     show(root,
       h("h1", { class: "hidden" }, "Keys"),
       h("div", { class: `browser ${state.key ? "has-key" : ""}` },
         h("div", { class: "tree" },
-          h("form", { class: "go", onsubmit: go },
-            h("input", { name: "key", "aria-label": "Key", placeholder: "Key, or text to find", value: readable(state.key), spellcheck: "false", autocapitalize: "off" }),
-            h("button", null, "Go"), h("button", { type: "button", onclick: search }, "Search"),
-            h("button", { type: "button", onclick: restart }, "Reload")),
-          tree.search ? tree.search.view() : rows.length === 0 ? h("p", { class: "quiet" }, tree.ranges.length > 0 ? "No keys." : "You may not read any keys.") :
-            h("ul", { role: "tree", "aria-label": "Keys", onkeydown: (event) => onKey(event, places, state) },
-              rows.map((row) => rowView(row, state, places))),
-          nameForm(tree.root.error, restart)),
-        pane));
-  };
-  tree.root ??= new Level("");
-  redraw();
-  valuePane(root.querySelector(".value"), state.key, restart);
-  if (tree.root.next === "") restart();
-  else reveal(tree.root, state.key);
-  return () => { tree.redraw = () => {}; };
+          h("form", { class: "go", onsubmit: (event) => { event.preventDefault(); search(typed()); } },
+            h("input", { name: "key", "aria-label": "Key", placeholder: "Key, or text to find", spellcheck: "false", autocapitalize: "off" }),
+            h("button", null, "Search"),
+            h("button", { type: "button", title: "Open this key, or create it", onclick: () => { location.hash = `#/keys/${toPath(typed())}`; } }, "Go")),
+          list.keyspace.freshness(() => load(list.text)),
+          list instanceof Search ? list.view(() => load()) : treeView(list, state),
+          nameForm(list.error, () => { load(); select(toPath(state.key)); })),
+        h("article", { class: "value", "data-own": true })));
+  }
+
+  async function load(text) {
+    list?.keyspace.visit.end();
+    const keyspace = new Keyspace(new Visit(visit));
+    list = text ? new Search(keyspace, text, redraw) : new Level(keyspace, "", redraw);
+    await list.read();
+    await list.reveal?.(state.key);
+  }
+
+  // Also opens the key with exactly that name. A narrow screen shows either a value or the matches.
+  async function search(text) {
+    load(text);
+    const isKey = text !== "" && await list.keyspace.has(text).catch(() => false);
+    location.hash = `#/keys/${isKey ? toPath(text) : ""}`;
+  }
+
+  function select(newPath) {
+    state.key = fromPath(newPath);
+    redraw();
+    if (state.key || !list.text) root.querySelector("input").value = readable(state.key);
+    paneVisit?.end();
+    paneVisit = new Visit(visit);
+    valuePane(root.querySelector(".value"), state.key, paneVisit, () => load(list.text));
+    list.reveal?.(state.key);
+  }
+
+  load();
+  select(path);
+  return select;
 }
 
 export const title = (path) => (path ? readable(fromPath(path)) : "Keys");

@@ -4,7 +4,7 @@
 // becomes a line "path: value", so a line diff is a field-level diff. Protobuf does not encode field names:
 // the tables below name the common ones, and the rest appear by number, as in k8s.io/api's generated.proto.
 
-import { readable, toText } from "./api.js";
+import { head, readable, toText } from "./bytes.js";
 
 const MAGIC = "k8s\0";
 const DEPTH_MAX = 20;    // deeper messages are shown as bytes
@@ -213,7 +213,7 @@ export const disclose = (lines) => lines.replaceAll(CONFIDENTIAL, "");
 // Describes any value in one line of about `length` characters, without the contents of a Secret.
 export function summary(key, value, length) {
   const object = unwrap(value);
-  if (!object) return isSecret(key, value) ? "Secret (hidden)" : readable(value.slice(0, length));
+  if (!object) return isSecret(key, value) ? "Secret (hidden)" : readable(head(value, length));
   const meta = parse(bytesOf(object.fields, 1));
   return readable(`${object.kind} ${[bytesOf(meta, 3), bytesOf(meta, 1)].filter(Boolean).join("/")}`.slice(0, length));
 }

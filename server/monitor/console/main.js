@@ -1,8 +1,10 @@
-// main.js: routing, theme and login.
+// main.js: the user's session, routing, the navigation bar and the theme.
 
-import { hasToken, logIn, logOut, setLogin, userName } from "./api.js";
-import { begin, cluster, findings, nameOf, onChange } from "./cluster.js";
-import { show } from "./dom.js";
+import { hasToken, logOut, userName, whenUnauthenticated } from "./api.js";
+import { cluster, follow, forget, nameOf, onChange, otherUrls } from "./cluster.js";
+import { age, h, show } from "./dom.js";
+import { signIn } from "./login.js";
+import { Visit } from "./visit.js";
 import * as alarms from "./alarms.js";
 import * as backups from "./backups.js";
 import * as changes from "./incidents.js";
@@ -12,34 +14,81 @@ import * as overview from "./overview.js";
 import * as users from "./users.js";
 import * as watch from "./watch.js";
 
-const VIEWS = { "": overview, keys, watch, leases, users, backups, changes, alarms };
+const VIEWS = new Map(Object.entries({ "": overview, keys, watch, leases, users, backups, changes, alarms }));
 const byId = (id) => document.getElementById(id);
+
+let session; // the Visit of the current user, and the parent of all others; undefined while nobody is signed in
+let page;    // { name, title, visit, move }
 
 // ---- views: #/keys/registry/pods ----
 
-let close = () => {};
-let viewTitle = "";
-
-function showTitle() {
-  document.title = [viewTitle, cluster.id, "Holdfast"].filter(Boolean).join(" – ");
+// Replaces the element too, so that nothing of the old page can reach the new one.
+function replacePage(name, title) {
+  page?.visit.end();
+  page = { name, title, visit: new Visit(session) };
+  byId("main").replaceWith(h("main", { id: "main", tabindex: "-1", class: name || "overview" }));
 }
 
 function route() {
-  if (location.hash !== "" && !location.hash.startsWith("#/")) return;
-  const [, name, path] = /^#?\/?([a-z]*)(?:\/(.*))?$/s.exec(location.hash) ?? [];
-  const view = VIEWS[name ?? ""] ?? overview;
-  close();
-  const main = byId("main");
-  main.replaceChildren();
-  main.className = name || "overview";
-  for (const link of document.querySelectorAll("#views a")) {
-    const isCurrent = link.hash.split("/")[1] === (name ?? "");
-    if (isCurrent) link.setAttribute("aria-current", "page");
-    else link.removeAttribute("aria-current");
+  if (!session) return;
+  const [, wanted, path = ""] = /^#\/([a-z]*)(?:\/(.*))?$/s.exec(location.hash) ?? [];
+  const name = VIEWS.has(wanted) ? wanted : "";
+  const view = VIEWS.get(name);
+  if (page?.name === name && page.move) {
+    page.title = view.title(path);
+    page.move(path);
+  } else {
+    replacePage(name, view.title(path));
+    page.move = view.open(byId("main"), path, page.visit);
   }
-  close = view.open(main, path ?? "");
-  viewTitle = view.title(path ?? "");
-  showTitle();
+  showBar();
+}
+
+// ---- sessions ----
+
+function endSession() {
+  session?.end();
+  session = undefined;
+  forget();
+}
+
+// The user is the one that the token names, or else the browser's certificate, or else anonymous.
+function beginSession() {
+  endSession();
+  replacePage("starting", "");
+  session = new Visit();
+  follow(session);
+  route();
+}
+
+function signOut(hasExpired) {
+  logOut();
+  endSession();
+  replacePage("login", "Sign in");
+  showBar();
+  signIn(byId("main"), page.visit, hasExpired, beginSession);
+}
+
+// ---- navigation bar ----
+
+function staleNotice() {
+  const links = otherUrls().map((url) => [" ", h("a", { href: `${url}/console${location.hash}` }, url)]);
+  return [cluster.seenAt > 0 ? ["The data shown is stale (read ", age(cluster.seenAt), ")"] : "The cluster's state is unknown",
+    `: ${cluster.error}.`, links.length > 0 && [" Try another member:", links]];
+}
+
+function showBar() {
+  document.title = [page.title, cluster.id, "Holdfast"].filter(Boolean).join(" – ");
+  show(byId("cluster"), cluster.id && `Cluster ${cluster.id}`);
+  show(byId("served"), cluster.self !== "0" && `via ${nameOf(cluster.self)}`);
+  byId("views").hidden = !session;
+  for (const link of byId("views").children) link.ariaCurrent = link.hash.split("/")[1] === page.name ? "page" : null;
+  Object.assign(byId("views").querySelector('[href="#/alarms"]').dataset,
+    { count: cluster.problems.length || "", level: cluster.problems[0]?.level ?? "" });
+  byId("user").hidden = !hasToken();
+  show(byId("user"), hasToken() && `Sign out ${userName()}`);
+  byId("notice").hidden = !cluster.isStale;
+  show(byId("notice"), cluster.isStale && staleNotice());
 }
 
 // ---- theme: follows the system until the user picks one ----
@@ -50,7 +99,7 @@ function setTheme(name) {
   const theme = name in THEMES ? name : "system";
   document.documentElement.style.colorScheme = THEMES[theme];
   localStorage.setItem("theme", theme);
-  byId("theme").textContent = { system: "Theme: system", light: "Theme: light", dark: "Theme: dark" }[theme];
+  byId("theme").textContent = `Theme: ${theme}`;
 }
 
 function nextTheme() {
@@ -58,60 +107,11 @@ function nextTheme() {
   setTheme(names[(names.indexOf(localStorage.getItem("theme")) + 1) % names.length]);
 }
 
-// ---- login ----
-
-let pendingLogin;
-
-function promptLogin() {
-  pendingLogin ??= new Promise((resolve) => {
-    const dialog = byId("login");
-    const form = dialog.querySelector("form");
-    form.onsubmit = async (event) => {
-      event.preventDefault();
-      const { name, password } = Object.fromEntries(new FormData(form));
-      try {
-        await logIn(name, password);
-        form.reset();
-        byId("login-error").textContent = "";
-        dialog.close();
-        pendingLogin = undefined;
-        showUser();
-        resolve();
-      } catch (error) {
-        byId("login-error").textContent = error.message;
-      }
-    };
-    dialog.showModal();
-  });
-  return pendingLogin;
-}
-
-function showUser() {
-  byId("user").hidden = !hasToken();
-  byId("user").textContent = `Sign out ${userName()}`;
-}
-
-// ---- navigation bar ----
-
-function showBar() {
-  const found = findings();
-  show(byId("cluster"), cluster.id && `Cluster ${cluster.id}`);
-  showTitle();
-  show(byId("served"), cluster.self === "0" ? "" : `via ${nameOf(cluster.self)}`);
-  const link = document.querySelector('#views a[href="#/alarms"]');
-  link.dataset.count = found.length || "";
-  link.dataset.level = found[0]?.level ?? "";
-  byId("notice").hidden = !cluster.isStale;
-  byId("notice").textContent = cluster.error && `The data shown is stale: ${cluster.error}.`;
-}
-
 setTheme(localStorage.getItem("theme"));
 byId("theme").onclick = nextTheme;
-byId("user").onclick = logOut;
+byId("user").onclick = () => signOut(false);
 document.querySelector(".skip").onclick = (event) => { event.preventDefault(); byId("main").focus(); };
-setLogin(promptLogin);
-showUser();
+whenUnauthenticated(() => session && signOut(hasToken()));
 onChange(showBar);
 addEventListener("hashchange", route);
-route();
-begin();
+beginSession();

@@ -1,21 +1,25 @@
 // overview.js: the Cluster view: fault tolerance, members, requests and limits.
 
-import { cluster, findings, memberOf, onChange, quantile, statOf } from "./cluster.js";
-import { bytes, clock, duration, h, headRow, number, plural, show } from "./dom.js";
+import { cluster, memberOf, onChange, quantile, statOf } from "./cluster.js";
+import { sentence } from "./commands.js";
+import { bytes, clock, duration, freshness, h, headRow, number, plural, show } from "./dom.js";
 import { recoveryTable } from "./recovery.js";
-import { strips } from "./strips.js";
+import { stripCharts } from "./strips.js";
+
+const PROBLEMS_SHOWN = 4;
 
 // ---- fault tolerance ----
 
 function headline() {
   const { level, subject, text } = cluster.isStale ? { level: "", subject: "State unknown" } : cluster.headline;
-  const found = findings();
+  const { problems, advice } = cluster;
+  const more = problems.slice(PROBLEMS_SHOWN).length + advice.length;
   return h("section", { class: "headline" },
-    h("h1", { class: level }, subject),
+    h("div", { class: "section-head" }, h("h1", { class: level }, sentence(subject)), freshness(cluster.seenAt)),
     h("p", null, text),
-    found.length > 0 && h("ul", { class: "findings" }, found.slice(0, 4).map((f) =>
-      h("li", { class: f.level }, h("a", { href: `#/alarms/${f.subject}` }, f.text))),
-    found.length > 4 && h("li", null, h("a", { href: "#/alarms" }, `${found.length - 4} more`))));
+    problems.length + more > 0 && h("ul", { class: "findings" },
+      problems.slice(0, PROBLEMS_SHOWN).map((f) => h("li", { class: f.level }, h("a", { href: `#/alarms/${f.subject}` }, sentence(f.text)))),
+      more > 0 && h("li", { class: "quiet" }, h("a", { href: "#/alarms" }, plural(more, problems.length > 0 ? "more finding" : "minor finding")))));
 }
 
 // ---- members ----
@@ -197,11 +201,10 @@ const LIMITS = [
 
 // Reports a limit for the member with the highest utilization.
 function readLimit([title, used, max, refused, format]) {
-  const value = (m, name) => m.now?.values.get(name) ?? 0;
-  const utilization = (m) => value(m, used) / value(m, max);
-  const [fullest] = cluster.members.filter((m) => value(m, max) > 0).sort((a, b) => utilization(b) - utilization(a));
-  return fullest && { title, format, member: fullest, used: value(fullest, used), max: value(fullest, max),
-    refused: cluster.members.reduce((n, m) => n + value(m, refused), 0) };
+  const utilization = (m) => statOf(m, used) / statOf(m, max);
+  const [fullest] = cluster.members.filter((m) => statOf(m, max) > 0).sort((a, b) => utilization(b) - utilization(a));
+  return fullest && { title, format, member: fullest, used: statOf(fullest, used), max: statOf(fullest, max),
+    refused: cluster.members.reduce((n, m) => n + statOf(m, refused), 0) };
 }
 
 function limitRow(r) {
@@ -220,11 +223,12 @@ function limitTable() {
       h("tbody", null, LIMITS.map(readLimit).filter(Boolean).map(limitRow))));
 }
 
-export function open(root) {
-  const draw = () => show(root, headline(), memberTable(), recoveryTable(), strips(draw),
-    latencyTable(), h("div", { class: "columns" }, callTable(), slowTable(), limitTable()));
+export function open(root, path, visit) {
+  const strips = stripCharts(() => draw());
+  const draw = () => show(root, headline(), cluster.seenAt > 0 && [memberTable(), recoveryTable(), strips(),
+    latencyTable(), h("div", { class: "columns" }, callTable(), slowTable(), limitTable())]);
   draw();
-  return onChange(draw);
+  onChange(draw, visit);
 }
 
 export const title = () => "Cluster";

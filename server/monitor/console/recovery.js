@@ -1,6 +1,7 @@
 // recovery.js: the Cluster view's table of disasters: whether the cluster would recover from each.
 
 import { cluster } from "./cluster.js";
+import { sentence } from "./commands.js";
 import { h, headRow } from "./dom.js";
 
 function row(r) {
@@ -11,7 +12,7 @@ function row(r) {
     cell("Data loss", r.loss),
     cell("Time", r.time),
     cell("Last shown", r.shown),
-    cell("Details", h("span", { class: "quiet" }, r.text)));
+    cell("Details", h("span", { class: "quiet" }, sentence(r.text))));
 }
 
 export function recoveryTable() {

@@ -54,7 +54,7 @@ function sampleAt(member, at) {
 
 function readings(strip, end) {
   return h("dl", { class: "readings" }, cluster.members.map((m) => {
-    const s = sampleAt(m, view.cursor ?? end);
+    const s = (view.cursor || m.reachable) && sampleAt(m, view.cursor ?? end);
     return h("div", null,
       h("dt", { class: `series ${colorOf(m.id)}` }, m.name),
       h("dd", null, strip.needsCursor && !view.cursor ? "" : s ? strip.format(s[strip.name]) : "–"));
@@ -83,7 +83,7 @@ function leaderStrip(begin, end) {
   const percent = (ms) => `${(ms / view.shownMs) * 100}%`;
   const spans = leaderSpansWithin(begin, end);
   const at = view.cursor ?? end;
-  const now = spans.findLast((r) => r.from <= at);
+  const now = (view.cursor || !cluster.isStale) && spans.findLast((r) => r.from <= at);
   return h("div", { class: "strip" },
     h("div", { class: "strip-head" }, h("h3", null, "Leader"),
       h("dl", { class: "readings" }, h("div", null,
@@ -134,7 +134,7 @@ function choice(text, spanMs, redraw) {
   }, text);
 }
 
-export function strips(redraw) {
+function strips(redraw) {
   const end = Math.max(...cluster.members.map((m) => m.now?.at ?? 0), 0) || Date.now();
   const oldest = Math.min(end, ...cluster.members.flatMap((m) => m.samples.slice(0, 1).map((s) => s.at)));
   view.shownMs = Math.min(view.spanMs, Math.max(SHOWN_MS_MIN, end - oldest));
@@ -155,4 +155,10 @@ export function strips(redraw) {
     },
     !cluster.isStandby && leaderStrip(begin, end), STRIPS.map((s) => plot(s, begin, end)), timeAxis(begin, end),
     h("div", { class: "cursor", hidden: cursor === null, style: { "--at": String(cursor ?? 0) } })));
+}
+
+// Returns a function that renders the charts. The time range is a preference, which outlasts a visit.
+export function stripCharts(redraw) {
+  view.cursor = null;
+  return () => strips(redraw);
 }

@@ -1,32 +1,34 @@
 // users.js: the Users view: users, roles and permissions. Without the root role, a user sees only their own.
 
 import { nameForm, permissionsOf, rolesOf } from "./access.js";
-import { call, endOf, isDenied, readable, userName } from "./api.js";
-import { h, headRow, number, show } from "./dom.js";
+import { isDenied, userName } from "./api.js";
+import { endOf, readable } from "./bytes.js";
+import { onChange } from "./cluster.js";
+import { commandTable, field } from "./commands.js";
+import { h, headRow, note, number } from "./dom.js";
+import { readEach } from "./visit.js";
 
 const SHOWN = 200; // users, and roles: each takes a request
 const TYPES = { READ: "read", WRITE: "write", READWRITE: "read and write" };
 
-async function readEach(names, read) {
-  const rows = [];
-  for (const name of names.slice(0, SHOWN)) rows.push({ name, items: await read(name) });
-  return { rows, count: names.length };
+async function readRows(names, read) {
+  return { rows: await readEach(names.slice(0, SHOWN), async (name) => ({ name, items: await read(name) })), count: names.length };
 }
 
-async function readNames() {
+async function readNames(visit) {
   try {
-    return { users: (await call("/v3/auth/user/list")).users ?? [], roles: (await call("/v3/auth/role/list")).roles ?? [] };
+    return { users: (await visit.call("/v3/auth/user/list")).users ?? [], roles: (await visit.call("/v3/auth/role/list")).roles ?? [] };
   } catch (error) {
     if (!isDenied(error) || !userName()) throw error;
-    return { users: [userName()], roles: await rolesOf(userName()), isOwn: true };
+    return { users: [userName()], roles: await rolesOf(visit, userName()), isOwn: true };
   }
 }
 
-async function readAll() {
-  const isEnabled = (await call("/v3/auth/status")).enabled;
-  const { users, roles, isOwn } = await readNames();
-  return { isEnabled, isOwn, users: await readEach(users, rolesOf),
-    roles: await readEach(roles, (role) => (role === "root" ? [] : permissionsOf(role))) };
+async function read(visit) {
+  const isEnabled = (await visit.call("/v3/auth/status")).enabled;
+  const { users, roles, isOwn } = await readNames(visit);
+  return { isEnabled, isOwn, users: await readRows(users, (user) => rolesOf(visit, user)),
+    roles: await readRows(roles, (role) => (role === "root" ? [] : permissionsOf(visit, role))) };
 }
 
 function keysOf({ key, end }) {
@@ -48,23 +50,33 @@ function table(title, headings, { rows, count }, describe) {
       h("tbody", null, rows.map((row) => h("tr", null, h("th", { scope: "row" }, row.name), h("td", null, describe(row)))))));
 }
 
-function content(all) {
-  return [
+function commands(values, redraw) {
+  const { user, role, prefix } = values;
+  return h("section", null, h("h2", null, "Change users and roles"),
+    h("p", { class: "quiet" }, "These commands require the root role. The clients of a cluster from ", h("code", null, "init"),
+      " belong in cluster.yaml instead (docs/how-to/add-an-application.md)."),
+    h("div", { class: "fields" }, field("User", values, "user", redraw), field("Role", values, "role", redraw), field("Prefix", values, "prefix", redraw)),
+    commandTable([
+      ["Add a user", ["user", "add"], user],
+      ["Change the password", ["user", "passwd"], user],
+      ["Add a role", ["role", "add"], role],
+      ["Allow a prefix", ["role", "grant-permission", "--prefix"], role, "readwrite", prefix],
+      ["Grant the role", ["user", "grant-role"], user, role],
+      ["Revoke the role", ["user", "revoke-role"], user, role],
+      ["Delete the user", ["user", "delete"], user]]));
+}
+
+export function open(root, path, visit) {
+  const values = {};
+  const render = (all) => [
     !all.isEnabled && h("p", { class: "warn" }, "Authentication is disabled: anyone who can connect can read and write every key."),
     all.isOwn && h("p", { class: "quiet" }, "Listing other users and roles requires the root role."),
     table("Users", ["User", "Roles"], all.users, (user) => user.items.join(", ") || "none"),
     table("Roles", ["Role", "Permissions"], all.roles, permissionList),
-  ];
-}
-
-export function open(root) {
-  let isOpen = true;
-  const draw = (...children) => isOpen && show(root, h("h1", null, "Users and roles"), children);
-  const read = () => readAll().then((all) => draw(content(all)),
-    (error) => draw(h("p", { class: "note", role: "alert" }, error.message), nameForm(error, read)));
-  draw(h("p", { class: "quiet" }, "Loading…"));
-  read();
-  return () => { isOpen = false; };
+    commands(values, draw)];
+  const denial = (error, reload) => [note(error.message), nameForm(error, reload)];
+  const draw = visit.present(root, { title: title(), read, render, denial, periodMs: 0 });
+  onChange(draw, visit);
 }
 
 export const title = () => "Users and roles";

@@ -1,174 +1,188 @@
-// value.js: the pane that shows and edits one key's value and history.
+// value.js: the pane that shows one key's value and history, and changes it.
 //
 // Every change is a transaction conditional on the displayed revision, so a concurrent write is never
 // silently overwritten.
 
-import { call, decode, encode, readable } from "./api.js";
+import { Reader } from "./access.js";
+import { describe, isUnavailable } from "./api.js";
+import { encode, head, readable } from "./bytes.js";
 import { diffLines, withContext } from "./diff.js";
-import { bytes, h, headRow, number, plural, show } from "./dom.js";
-import { FORMATS, formatsOf } from "./forms.js";
+import { bytes, fact, h, headRow, note, number, plural, show } from "./dom.js";
+import { FORMATS, editorOf, formatsOf } from "./forms.js";
+import { History, readKv } from "./history.js";
 import { conceal, disclose, isBlank, isSecret, secretLines } from "./kubernetes.js";
+import { isLockKey, leaseName } from "./leases.js";
+import { Visit } from "./visit.js";
 
-const VERSIONS = 10; // versions per page
-const SHOWN_BYTES = 64 * 1024;
+const SHOWN_BYTES = 256 * 1024;
 
-function readKv(kv) {
-  return {
-    value: decode(kv.value), revision: Number(kv.mod_revision), version: Number(kv.version),
-    created: Number(kv.create_revision), lease: kv.lease ?? "0",
-  };
-}
-
-// Returns undefined if the key does not exist at that revision.
-async function readKey(key, revision = 0) {
-  const response = await call("/v3/kv/range", { key: encode(key), revision: String(revision) });
-  return response.kvs?.[0] && readKv(response.kvs[0]);
-}
+const button = (text, onclick) => h("button", { type: "button", "data-key": text, onclick }, text);
 
 class Pane {
-  constructor(root, key, onKeysChange) {
-    Object.assign(this, { root, key, onKeysChange, versions: [], from: 0, to: 0, format: "", note: "", draft: null });
+  format = "";
+  isWriting = false;
+
+  constructor(root, key, visit, onKeysChange) {
+    Object.assign(this, { root, key, visit, onKeysChange });
   }
 
-  get kv() {
-    return this.versions[0];
+  // Sets the given members, and redraws.
+  update(change) {
+    show(this.root, Object.assign(this, change).view());
   }
 
-  isHidden(kv) {
-    return !this.showsSecret && isSecret(this.key, kv.value);
-  }
+  // ---- reading ----
 
   async read() {
-    this.note = "";
-    this.draft = null;
+    this.reading?.end();
+    this.reading = new Visit(this.visit);
+    const history = new History(new Reader(this.reading), this.key);
+    // `to` is the position of the version that is shown, and `from` that of the one it is compared with.
+    this.update({ history: undefined, from: 0, to: 0, note: "", draft: undefined, isReading: false });
     try {
-      const kv = await readKey(this.key);
-      this.versions = kv ? [kv] : [];
-      this.isRead = true;
-      this.oldest = "";
-      this.from = this.to = 0;
-      if (kv && !formatsOf(kv.value).includes(this.format)) [this.format] = formatsOf(kv.value);
+      await history.readCurrent();
     } catch (error) {
-      this.note = error.message;
+      this.update({ note: describe(error) });
+      return;
     }
-    this.draw();
-    if (this.kv) await this.readOlder();
+    this.update({ history });
+    if (history.current?.version !== 1) await this.readOlder();
   }
 
-  // Loads older versions by reading the key one revision before each modification.
   async readOlder() {
-    const wanted = this.versions.length + VERSIONS;
+    this.update({ isReading: true });
     try {
-      while (this.versions.length < wanted && !this.oldest) {
-        const last = this.versions.at(-1);
-        if (last.version === 1) this.oldest = `created at revision ${number(last.revision)}`;
-        else this.versions.push(await readKey(this.key, last.revision - 1));
-      }
+      await this.history.readOlder();
     } catch (error) {
-      if (!/compacted/.test(error.message)) this.note = error.message;
-      this.oldest = "older versions have been compacted";
+      this.note = describe(error);
     }
-    this.draw();
+    this.update({ isReading: false });
   }
 
-  // Applies `request` if the key's mod revision is still `revision` (0: if the key does not exist).
-  async change(request, revision) {
+  // ---- writing ----
+
+  // Applies `request` if the key's mod revision is still `revision` (0: if the key does not exist). Otherwise
+  // returns { theirs }, the key as it is now, or { error }. `isDone` recognizes the effect of an earlier attempt.
+  async change(request, revision, isDone) {
+    if (this.isWriting) return {};
+    this.update({ isWriting: true });
     try {
-      const response = await call("/v3/kv/txn", {
+      const response = await this.visit.write("/v3/kv/txn", {
         compare: [{ key: encode(this.key), target: "MOD", result: "EQUAL", mod_revision: String(revision) }],
         success: [request],
         failure: [{ request_range: { key: encode(this.key) } }],
       });
-      if (response.succeeded) return true;
+      this.isWriting = false;
       const kv = response.responses?.[0]?.response_range?.kvs?.[0];
-      this.conflict = kv ? readKv(kv) : { revision: 0 };
-      this.note = kv ? `Another client modified this key at revision ${number(this.conflict.revision)}. Your edits are kept below.`
-        : "Another client deleted this key. Your edits are kept below.";
+      if (!response.succeeded && !isDone(kv && readKv(kv))) {
+        this.update({ note: kv ? `Another client modified this key at revision ${number(Number(kv.mod_revision))}.` : "Another client deleted this key." });
+        return { theirs: kv ? readKv(kv) : { revision: 0 } };
+      }
     } catch (error) {
-      this.note = error.message;
+      this.update({ isWriting: false, note: describe(error) + (isUnavailable(error) ? ". The change may have been applied; it is safe to try again." : "") });
+      return { error };
     }
-    this.draw();
-    return false;
+    if (revision === 0 || request.request_delete_range) this.onKeysChange();
+    this.read();
+    return {};
+  }
+
+  edit(value, format) {
+    this.update({ note: "", draft: { ...editorOf(value, format), revision: this.history.current?.revision ?? 0 } });
+    this.root.querySelector("textarea").focus();
   }
 
   async save(event) {
     event.preventDefault();
-    this.draft = new FormData(event.target).get("text");
+    const { draft } = this;
+    const text = event.target.elements.text.value;
     let value;
     try {
-      value = FORMATS[this.format].parse(this.draft.replace(/\r\n/g, "\n"));
+      value = draft.parse(text);
     } catch (error) {
-      this.note = `Invalid ${this.format}: ${error.message}`;
-      this.draw();
+      this.update({ note: error.message });
       return;
     }
-    const revision = this.conflict?.revision ?? this.kv?.revision ?? 0;
-    const isNew = revision === 0;
-    const put = { key: encode(this.key), value: encode(value), ignore_lease: !isNew };
-    if (await this.change({ request_put: put }, revision)) {
-      this.conflict = undefined;
-      await this.read();
-      if (isNew) this.onKeysChange();
+    const doubt = text !== draft.doubted && draft.doubt?.(text);
+    if (doubt) {
+      draft.doubted = text;
+      this.update({ note: `${doubt} Save again to store it anyway.` });
+      return;
     }
+    const put = { key: encode(this.key), value: encode(value), ignore_lease: draft.revision !== 0 };
+    const { theirs } = await this.change({ request_put: put }, draft.revision, (kv) => kv?.value === value);
+    if (!theirs) return;
+    Object.assign(draft, { revision: theirs.revision, hasConflict: true });
+    this.update({ note: `${this.note} Your edits are kept below.` });
   }
 
-  async remove() {
-    const request = { request_delete_range: { key: encode(this.key) } };
+  // Follows the rules of `holdfastctl undo`: a version returns with its lease, and a lock that was released does not.
+  async restore(version, lease = version.lease) {
+    const { current } = this.history;
+    const isLock = isLockKey(this.key, version.lease);
+    if (isLock && current?.created !== version.created) {
+      this.update({ note: "This key was a lock or an election. It cannot be restored, because another client may hold it now." });
+      return;
+    }
+    const put = { key: encode(this.key), value: encode(version.value), lease };
+    const { error } = await this.change({ request_put: put }, current?.revision ?? 0, (kv) => kv?.value === version.value && kv.lease === lease);
+    if (!/lease not found/.test(error?.message)) return;
+    this.update({ note: ["The lease of this version has ended, so it would be gone by now. ",
+      !isLock && ["Without a lease, it would never expire. ", button("Restore without a lease", () => this.restore(version, "0"))]] });
+  }
+
+  remove() {
     if (!confirm(`Delete ${readable(this.key)}?`)) return;
-    if (await this.change(request, this.kv.revision)) {
-      await this.read();
-      this.onKeysChange();
-    }
-  }
-
-  edit(text) {
-    this.conflict = undefined;
-    this.note = "";
-    this.draft = text;
-    this.draw();
-    this.root.querySelector("textarea")?.focus();
-  }
-
-  draw() {
-    show(this.root, this.view());
+    this.change({ request_delete_range: { key: encode(this.key) } }, this.history.current.revision, (kv) => !kv);
   }
 
   // ---- rendering ----
 
   view() {
-    if (this.key === "") return h("p", { class: "quiet hint" }, "Select a key.");
-    const title = h("h2", null, readable(this.key));
-    const note = this.note && h("p", { class: "note", role: "alert" }, this.note);
-    if (!this.isRead) return [title, note || h("p", { class: "quiet" }, "Loading…")];
-    if (this.draft !== null) return [title, note, this.editor()];
-    if (!this.kv) {
-      return [title, note, h("p", null, "Key not found."),
-        h("p", { class: "actions" }, h("button", { type: "button", onclick: () => { this.format = "Text"; this.edit(""); } }, "Create key"))];
-    }
-    return [title, this.facts(), note, this.actions(), this.content(), this.history()];
+    const { history } = this;
+    const top = [
+      h("div", { class: "section-head" }, h("h2", null, readable(this.key)),
+        !this.draft && (history?.reader ?? new Reader()).freshness(() => this.read())),
+      h("div", { hidden: !this.note }, this.note && note(this.note))];
+    if (!history) return [top, !this.note && h("p", { class: "quiet" }, "Loading…")];
+    if (this.draft) return [top, this.editor()];
+    const shown = history.versions[this.to];
+    return [top, h("div", { class: "content" },
+      h("div", { class: "actions", role: "status", hidden: shown && shown === history.current }, this.status(shown)),
+      shown && [this.facts(shown), this.actions(shown), this.content(), this.historyTable()])];
   }
 
-  facts() {
-    const { kv } = this;
-    const fact = (name, ...value) => h("div", null, h("dt", null, name), h("dd", null, value));
+  status(shown) {
+    const { current, versions } = this.history;
+    if (current) return shown !== current && h("p", { class: "warn" }, `This is an earlier version. The current one is at revision ${number(current.revision)}.`);
+    return [
+      shown ? h("p", { class: "warn" }, `This key was deleted at revision ${number(versions[0].deletedAt)}.`)
+        : h("p", null, this.isReading ? "Key not found. Looking for a deleted version…" : "Key not found."),
+      button("Create key", () => this.edit("", "Text"))];
+  }
+
+  facts(kv) {
     return h("dl", { class: "facts" },
       fact("Revision", number(kv.revision)), fact("Version", number(kv.version)), fact("Created at", number(kv.created)),
       fact("Size", bytes(kv.value.length)),
-      kv.lease !== "0" && fact("Lease", h("a", { href: `#/leases/${kv.lease}` }, BigInt(kv.lease).toString(16))));
+      kv.lease !== "0" && fact("Lease", h("a", { href: `#/leases/${kv.lease}` }, leaseName(kv.lease))));
   }
 
-  actions() {
-    const canEdit = this.to === this.from && FORMATS[this.format].edit && !this.isHidden(this.kv);
-    const toggleSecret = () => { this.showsSecret = !this.showsSecret; this.draw(); };
+  actions(kv) {
+    const { current, versions } = this.history;
+    const isAlone = this.to === this.from;
+    const format = this.formatOf(kv);
     return h("div", { class: "actions" },
-      this.versions.some((kv) => isSecret(this.key, kv.value)) &&
-        h("button", { type: "button", onclick: toggleSecret }, this.showsSecret ? "Hide secret" : "Show secret"),
-      !this.isHidden(this.kv) && h("div", { class: "choice", role: "group", "aria-label": "Format" }, formatsOf(this.kv.value).map((format) => h("button", {
-        type: "button", "aria-pressed": String(format === this.format), onclick: () => { this.format = format; this.draw(); },
-      }, format))),
-      h("button", { type: "button", onclick: () => this.read() }, "Reload"),
-      canEdit && h("button", { type: "button", onclick: () => this.edit(FORMATS[this.format].edit(this.kv.value)) }, "Edit"),
-      h("button", { type: "button", onclick: () => this.remove() }, "Delete"));
+      versions.some(({ value }) => isSecret(this.key, value)) &&
+        h("button", { type: "button", onclick: () => this.update({ showsSecret: !this.showsSecret }) }, this.showsSecret ? "Hide secret" : "Show secret"),
+      !this.isHidden(kv) && h("div", { class: "choice", role: "group", "aria-label": "Format" }, formatsOf(kv.value).map((name) =>
+        h("button", { type: "button", "aria-pressed": String(name === format), onclick: () => this.update({ format: name }) }, name))),
+      current && isAlone && format !== "Kubernetes" && !this.isHidden(kv) && button("Edit", () => this.edit(kv.value, format)),
+      kv === current ? button("Delete", () => this.remove()) : isAlone && button("Restore this version", () => this.restore(kv)));
+  }
+
+  isHidden(kv) {
+    return !this.showsSecret && isSecret(this.key, kv.value);
   }
 
   formatOf(kv) {
@@ -178,29 +192,30 @@ class Pane {
 
   // A Kubernetes object can be decoded only as a whole.
   isTruncated(kv) {
-    return kv.value.length > SHOWN_BYTES && !this.isHidden(kv) && this.formatOf(kv) !== "Kubernetes";
+    return kv.value.length > SHOWN_BYTES && !this.showsAll && !this.isHidden(kv) && this.formatOf(kv) !== "Kubernetes";
   }
 
   linesOf(kv, hasBlanks = false) {
     if (this.isHidden(kv)) return secretLines(kv.value, hasBlanks);
     const format = this.formatOf(kv);
-    if (!this.isTruncated(kv)) return FORMATS[format].lines(kv.value, hasBlanks);
-    const start = kv.value.slice(0, SHOWN_BYTES);
-    return format === "Hex" ? FORMATS.Hex.lines(start) : start;
+    if (!this.isTruncated(kv)) return FORMATS[format](kv.value, hasBlanks);
+    return FORMATS[format === "JSON" ? "Text" : format](head(kv.value, SHOWN_BYTES));
   }
 
   content() {
-    const from = this.versions[this.from];
-    const to = this.versions[this.to];
+    const [from, to] = [this.history.versions[this.from], this.history.versions[this.to]];
     const display = this.showsSecret ? disclose : conceal; // after the diff, which then shows which entries changed
-    if (from === to) {
-      return h("div", null,
-        h("pre", { class: `text ${this.format.toLowerCase()}`, tabindex: "0", "aria-label": "Value" }, display(this.linesOf(to))),
-        this.isTruncated(to) && h("p", { class: "quiet" }, `Showing the first ${bytes(SHOWN_BYTES)} of ${bytes(to.value.length)}.`));
-    }
+    return h("div", null,
+      from !== to ? this.difference(from, to, display)
+        : h("pre", { class: `text ${this.formatOf(to).toLowerCase()}`, tabindex: "0", "aria-label": "Value" }, display(this.linesOf(to))),
+      [from, to].some((kv) => this.isTruncated(kv)) && h("p", { class: "actions quiet" },
+        `Showing the first ${bytes(SHOWN_BYTES)}.`, button("Show all", () => this.update({ showsAll: true }))));
+  }
+
+  difference(from, to, display) {
     const diff = diffLines(this.linesOf(from, true), this.linesOf(to, true));
     if (diff.every((line) => line.sign === " ")) {
-      return h("p", { class: "quiet", role: "status" },
+      return h("p", { class: "quiet same", role: "status" },
         from.value === to.value ? "The values are identical." : "The values differ, but not in what is shown here.");
     }
     const lines = withContext(diff.filter((line) => line.sign !== " " || !isBlank(line.text)));
@@ -210,37 +225,38 @@ class Pane {
         : h("span", { class: names[line.sign] }, `${line.sign} ${display(line.text)}\n`))));
   }
 
-  history() {
-    const pick = (name, i) => h("input", {
-      type: "radio", name, checked: this[name] === i, "aria-label": `${name === "from" ? "Compare from" : "to"} revision ${this.versions[i].revision}`,
-      onchange: () => { this[name] = i; this.draw(); },
-    });
+  historyTable() {
+    const { versions, end } = this.history;
+    const pick = (name, label, i, change) => h("td", null, h("input", {
+      type: "radio", name, checked: this[name] === i, "aria-label": `${label} revision ${versions[i].revision}`,
+      onchange: () => this.update({ ...change, note: "" }),
+    }));
     return h("section", null,
       h("h3", null, "History"),
-      this.versions.length > 1 && this.from === this.to && h("p", { class: "quiet" }, "Select two versions to compare them."),
-      this.versions.length > 1 && h("table", null,
-        h("thead", null, headRow(["From", "To"], ["Revision", "Version", "Size"])),
-        h("tbody", null, this.versions.map((kv, i) => h("tr", { "data-key": kv.revision },
-          h("td", null, pick("from", i)), h("td", null, pick("to", i)),
-          h("td", { class: "number" }, number(kv.revision)), h("td", { class: "number" }, number(kv.version)),
-          h("td", { class: "number" }, bytes(kv.value.length)))))),
-      h("p", { class: "quiet" }, this.oldest ? `${plural(this.versions.length, "version")}; ${this.oldest}.`
-        : h("button", { type: "button", onclick: () => this.readOlder() }, "Older versions")));
+      versions.length > 1 && h("table", null,
+        h("thead", null, headRow(["Show", "Compare with"], ["Revision", "Version", "Size", "Deleted at"])),
+        h("tbody", null, versions.map((kv, i) => h("tr", { "data-key": kv.revision },
+          pick("to", "Show", i, { to: i, from: i }), pick("from", "Compare with", i, { from: i }),
+          [number(kv.revision), number(kv.version), bytes(kv.value.length), kv.deletedAt ? number(kv.deletedAt) : "–"]
+            .map((text) => h("td", { class: "number" }, text)))))),
+      h("p", { class: "actions quiet" }, `${plural(versions.length, "version")}${end && `; ${end}`}.`,
+        !end && (this.isReading ? "Loading…" : button("Older versions", () => this.readOlder()))));
   }
 
   editor() {
-    const revision = this.conflict?.revision ?? this.kv?.revision ?? 0;
+    const { draft: { format, text, hint, revision, hasConflict }, isWriting } = this;
     return h("form", { class: "editor", onsubmit: (event) => this.save(event) },
-      h("textarea", { name: "text", "aria-label": `Value as ${this.format}`, spellcheck: "false", "data-own": true }, this.draft),
+      h("textarea", { name: "text", "aria-label": `Value as ${format}`, spellcheck: "false", autocapitalize: "off", autocorrect: "off", "data-own": true }, text),
+      hint && h("p", { class: "quiet" }, hint),
       h("p", { class: "actions" },
-        h("button", { class: "primary" }, this.conflict ? `Overwrite revision ${number(revision)}` : "Save"),
-        h("button", { type: "button", onclick: () => this.read() }, "Cancel"),
+        h("button", { class: "primary", disabled: isWriting }, hasConflict && revision ? `Overwrite revision ${number(revision)}` : "Save"),
+        h("button", { type: "button", disabled: isWriting, onclick: () => this.read() }, "Cancel"),
         h("span", { class: "quiet" }, revision ? `Saved only if the key is still at revision ${number(revision)}.` : "Saved only if the key does not exist yet.")));
   }
 }
 
-export function valuePane(root, key, onKeysChange) {
-  const pane = new Pane(root, key, onKeysChange);
-  if (key === "") pane.draw();
-  else pane.read();
+export function valuePane(root, key, visit, onKeysChange) {
+  root.replaceChildren();
+  if (key === "") show(root, h("p", { class: "quiet hint" }, "Select a key."));
+  else new Pane(root, key, visit, onKeysChange).read();
 }

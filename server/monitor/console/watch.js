@@ -1,59 +1,83 @@
 // watch.js: the Watch view, a live list of the events under a prefix.
+//
+// After a disconnect, the watch resumes where it left off. If compaction has removed that part of the history, the
+// view says so for as long as it is open.
 
-import { decode, encode, endOf, fromPath, fromText, isDenied, readable, stream, toPath } from "./api.js";
-import { bytes, clock, h, number, plural, show } from "./dom.js";
+import { describe, isDenied } from "./api.js";
+import { decode, encode, endOf, fromPath, fromReadable, readable, toPath } from "./bytes.js";
+import { cluster } from "./cluster.js";
+import { bytes, clock, h, note, number, plural, show } from "./dom.js";
 import { summary } from "./kubernetes.js";
+import { Visit } from "./visit.js";
 
 const KEPT = 500;
 const DRAW_MS = 200;
+const RETRY_MS = 2000;
 
 class Watch {
-  constructor(prefix, redraw) {
-    Object.assign(this, { prefix, redraw, events: [], seen: 0, next: 0, state: "connecting", paused: null, stop: new AbortController() });
-    this.run();
+  events = [];  // newest first
+  gaps = [];    // { first, last }: the revisions whose events are lost
+  seen = 0;
+  next = 0;     // the first revision that has not been received; 0: the watch has yet to begin
+  state = "Connecting…";
+  paused = null;
+
+  constructor(visit, prefix, redraw) {
+    Object.assign(this, { visit, prefix, redraw });
   }
 
   async run() {
-    while (!this.stop.signal.aborted) {
+    for (; ; await this.visit.sleep(RETRY_MS)) {
       try {
-        await stream("/v3/watch", { create_request: {
-          key: encode(this.prefix || "\0"), range_end: encode(this.prefix ? endOf(this.prefix) : "\0"), start_revision: String(this.next),
-        } }, this.stop.signal, (message) => this.onMessage(message));
-        this.state = "The stream ended; reconnecting.";
+        await this.follow();
+        this.state = "Reconnecting…";
       } catch (error) {
-        if (this.stop.signal.aborted) return;
-        if (isDenied(error)) {
-          this.state = "Permission denied. The Users view lists the prefixes that you may read.";
-          return this.scheduleRedraw();
-        }
-        this.state = `${error.message}; retrying.`;
+        this.state = isDenied(error) ? "Permission denied. The Users view lists the prefixes that you may read." : `Not watching: ${describe(error)}. Retrying…`;
+        if (isDenied(error)) return;
+      } finally {
+        this.scheduleRedraw();
       }
+    }
+  }
+
+  async follow() {
+    const request = { key: encode(this.prefix || "\0"), range_end: encode(endOf(this.prefix)), start_revision: String(this.next), progress_notify: true };
+    const headers = cluster.isStandby ? {} : { "Grpc-Metadata-Hasleader": "true" }; // a member without a leader would fall silent
+    for await (const message of this.visit.stream("/v3/watch", { create_request: request }, headers)) {
+      if (message.compact_revision) {
+        this.gaps.push({ first: this.next, last: Number(message.compact_revision) - 1 });
+        this.next = Number(message.compact_revision);
+        return;
+      }
+      if (message.canceled) throw new Error(message.cancel_reason || "the watch was cancelled");
+      // Only in a progress notification does the header say how far the events have been sent.
+      if (message.events) message.events.forEach((event) => this.add(event));
+      else if (!message.created || this.next === 0) this.next = Math.max(this.next, Number(message.header.revision) + 1);
+      this.state = "";
       this.scheduleRedraw();
-      await new Promise((resolve) => { setTimeout(resolve, 2000); });
     }
   }
 
-  onMessage(message) {
-    if (message.created) this.state = "";
-    if (message.canceled) throw new Error(message.cancel_reason || "the watch was cancelled");
-    this.next = Number(message.header.revision) + 1; // resume here after reconnecting
-    for (const event of message.events ?? []) {
-      this.seen++;
-      const key = decode(event.kv.key);
-      const value = decode(event.kv.value);
-      this.events.unshift({ at: Date.now(), id: this.seen, isDelete: event.type === "DELETE", key,
-        preview: summary(key, value, 200), size: value.length, revision: Number(event.kv.mod_revision) });
-    }
+  add({ type, kv }) {
+    const [key, value, revision] = [decode(kv.key), decode(kv.value), Number(kv.mod_revision)];
+    this.events.unshift({ at: Date.now(), isDelete: type === "DELETE", key, preview: summary(key, value, 200), size: value.length, revision });
     this.events.length = Math.min(this.events.length, KEPT);
-    this.scheduleRedraw();
+    this.seen++;
+    this.next = revision + 1;
   }
 
-  scheduleRedraw() {
-    this.timer ??= setTimeout(() => {
-      this.timer = undefined;
-      this.redraw();
-    }, DRAW_MS);
+  async scheduleRedraw() {
+    if (this.isDrawDue) return;
+    this.isDrawDue = true;
+    await this.visit.sleep(DRAW_MS);
+    this.isDrawDue = false;
+    this.redraw();
   }
+}
+
+function gapNote({ first, last }) {
+  const revisions = first === last ? `revision ${number(first)}` : `revisions ${number(first)} to ${number(last)}`;
+  return note(`Events may be missing: compaction removed ${revisions} before the watch could resume.`);
 }
 
 function rowOf(e) {
@@ -64,17 +88,18 @@ function rowOf(e) {
     h("td", { class: "preview" }, e.isDelete ? "" : [e.preview, e.size > 200 && h("span", { class: "quiet" }, ` … ${bytes(e.size)}`)]));
 }
 
-export function open(root, path) {
+export function open(root, path, visit) {
   const prefix = fromPath(path);
   let watch;
   const start = () => {
-    watch?.stop.abort();
-    watch = new Watch(prefix, () => draw());
+    watch?.visit.end();
+    watch = new Watch(new Visit(visit), prefix, () => draw());
+    watch.run();
     draw();
   };
   const go = (event) => {
     event.preventDefault();
-    const hash = `#/watch/${toPath(fromText(new FormData(event.target).get("prefix")))}`;
+    const hash = `#/watch/${toPath(fromReadable(new FormData(event.target).get("prefix")))}`;
     if (hash === location.hash) start();
     else location.hash = hash;
   };
@@ -89,14 +114,14 @@ export function open(root, path) {
         watch && h("button", { type: "button", "aria-pressed": String(Boolean(watch.paused)), onclick: togglePause }, watch.paused ? "Resume" : "Pause")),
       watch && h("p", { class: "quiet", role: "status" }, watch.state || (watch.seen === 0 ? "No events yet."
         : `${plural(watch.seen, "event")}${watch.seen > KEPT ? `; showing the last ${KEPT}` : ""}.`)),
+      watch?.gaps.map(gapNote),
       events.length > 0 && h("table", { class: "events lines" },
-        h("thead", null, h("tr", null, h("th", { scope: "col" }, "Time"), h("th", { scope: "col", class: "number" }, "Revision"),
+        h("thead", null, h("tr", null, h("th", { scope: "col" }, "Received"), h("th", { scope: "col", class: "number" }, "Revision"),
           ["Type", "Key", "Value"].map((t) => h("th", { scope: "col" }, t)))),
         h("tbody", null, events.map(rowOf))));
   };
   if (prefix) start(); // watch all keys only on request
   else draw();
-  return () => watch?.stop.abort();
 }
 
 export const title = () => "Watch";
