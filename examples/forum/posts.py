@@ -11,11 +11,12 @@ import json
 import secrets
 import time
 
-from service import Refused
+from service import Refused, Request
 
 TEXT_MAX = 20000
 TITLE_MAX = 120
 PAGE = 50
+REPLIES_PAGE = 500
 BOARDS = {"lounge": {"en": "Lounge", "zh": "闲聊"},
           "tech": {"en": "Technology", "zh": "技术"},
           "books": {"en": "Books", "zh": "读书"}}
@@ -37,6 +38,12 @@ def serve(service):
     for board, names in BOARDS.items():
         store.commit([store.absent(f"forum/boards/{board}")],
                      [store.put(f"forum/boards/{board}", json.dumps(names))])
+
+    def board_of(request: Request) -> str:
+        board = request.part(1)
+        if not store.get(f"forum/boards/{board}")[0]:
+            raise Refused("not found", 404)
+        return board
 
     def topics_of(board, after=""):
         """Returns a page of topics, most recent reply first. Each index entry costs one extra read."""
@@ -62,17 +69,18 @@ def serve(service):
 
     @service.route("GET", "board")
     def board(request):
-        return topics_of(request.part(1), request.query.get("after", ""))
+        return topics_of(board_of(request), request.query.get("after", ""))
 
     @service.route("GET", "topic")
     def topic(request):
+        """Returns a topic with a page of its replies, oldest first."""
         board, topic = request.part(1), request.part(2)
         about, _ = store.get(f"forum/in/{board}/topics/{topic}")
         if not about:
             raise Refused("not found", 404)
-        found, revision = store.snapshot(f"forum/in/{board}/replies/{topic}/", limit=500)
+        found, revision = store.snapshot(f"forum/in/{board}/replies/{topic}/", REPLIES_PAGE, request.query.get("after", ""))
         # The page watches for replies after this revision, so it misses none.
-        return {**about, "board": board, "id": topic, "revision": revision,
+        return {**about, "board": board, "id": topic, "revision": revision, "more": len(found) == REPLIES_PAGE,
                 "answers": [{"id": suffix, **reply} for suffix, reply in found]}
 
     @service.route("GET", "live")
@@ -90,9 +98,7 @@ def serve(service):
 
     @service.route("POST", "board")
     def create_topic(request):
-        board, author = request.part(1), request.signed_in()
-        if not store.get(f"forum/boards/{board}")[0]:
-            raise Refused("not found", 404)
+        board, author = board_of(request), request.signed_in()
         at = now_ms()
         topic = f"{at}-{secrets.token_hex(3)}"
         about = {"title": request.text("title", TITLE_MAX), "text": request.text("text", TEXT_MAX),

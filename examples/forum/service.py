@@ -10,6 +10,7 @@ import random
 import secrets
 import threading
 import time
+from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import quote, unquote
 
@@ -173,22 +174,18 @@ class Registry:
     """The addresses of all service instances, kept up to date by a watch."""
 
     def __init__(self, store):
-        self.store = store
-        found, revision = store.snapshot(REGISTRY_PREFIX)
-        self.ports = dict(found)
-        threading.Thread(target=self._watch, args=(revision,), daemon=True).start()
+        states = store.client.mirror(REGISTRY_PREFIX)
+        self.instances = next(states)
+        threading.Thread(target=self._follow, args=(states,), daemon=True).start()
 
-    def _watch(self, revision):
-        for change in self.store.watch(REGISTRY_PREFIX, revision):
-            if change:
-                name, port = change
-                self.ports = {**{n: p for n, p in self.ports.items() if n != name},
-                              **({name: port} if port else {})}
+    def _follow(self, states: Iterator[dict]) -> None:
+        for instances in states:
+            self.instances = instances
 
     def open(self, service, method, path, body=None, user=None):
         """Sends a request to a random instance of the service, trying another if the connection fails.
         Returns the response and the connection."""
-        ports = [port for name, port in self.ports.items() if name.startswith(service + "/")]
+        ports = [int(kv.value) for key, kv in self.instances.items() if key.startswith(f"{REGISTRY_PREFIX}{service}/")]
         for port in random.sample(ports, len(ports)):
             connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
             try:

@@ -3,14 +3,14 @@ import json
 
 from etcd3gw import Lease
 
-from client import Client, Compacted, encode, end_of
+from client import Compacted, connect, encode, end_of
 
 
 class Store:
-    """A thread-safe client. `endpoints` lists the members as "HOST:PORT"."""
+    """A thread-safe client. etcdctl's environment variables name the members and the credentials."""
 
-    def __init__(self, endpoints):
-        self.client = Client(endpoints)
+    def __init__(self):
+        self.client = connect()
 
     def get(self, key):
         """Returns (value, mod revision), or (None, 0) if the key does not exist."""
@@ -74,5 +74,6 @@ class Store:
                     if not changed:
                         yield None
             except Compacted as compacted:
-                # Compaction retains the last few minutes, so the skipped revisions changed nothing here.
+                # Compaction retains the last few minutes, so the skipped revisions changed nothing here. A failover
+                # or a restore skips revisions too.
                 revision = compacted.args[0] - 1

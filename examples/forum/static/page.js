@@ -5,7 +5,7 @@ import { words } from "./words.js";
 const $ = (id) => document.getElementById(id);
 let language = localStorage.language || (navigator.language.startsWith("zh") ? "zh" : "en");
 let me = "";
-let streams = []; // live streams of the current page
+let visit = new AbortController(); // ends the requests and live streams of the current page
 let refreshList = null; // reloads the topics, if the current page lists any
 
 const t = (word, ...values) =>
@@ -22,11 +22,14 @@ function make(tag, options = {}, ...children) {
   return element;
 }
 
+/* Leaving a page cancels its reads, which then throw an AbortError. */
 async function api(path, body) {
-  const response = await fetch(path, body && {
+  const { signal } = visit;
+  const response = await fetch(path, !body ? { signal } : {
     method: "POST", body: JSON.stringify(body), headers: { "Content-Type": "application/json" },
   }).catch(() => null);
   const value = response && await response.json().catch(() => null);
+  if (!body) signal.throwIfAborted();
   if (response?.ok && value) return value;
   throw new Error(value?.error || "try again");
 }
@@ -42,7 +45,7 @@ function subscribe(path, onEvent) {
     const value = JSON.parse(event.data);
     if (value) onEvent(value);
   };
-  streams.push(stream);
+  visit.signal.addEventListener("abort", () => stream.close());
 }
 
 /* ---- components ---- */
@@ -73,27 +76,29 @@ const post = ({ author, at, text }, isNew) => make("article", { class: isNew ? "
   make("div", {}, make("div", { class: "about" }, person(author), " · ", when(at)),
     make("p", { class: "text" }, text)));
 
-/* Creates a form that keeps its input if submission fails. Each field is [name, kind]. */
+/* Creates a form that keeps its input if submission fails, and says why next to its button. Each field is [name, kind]. */
 function form(button, fields, send) {
   const inputs = fields.map(([name, kind]) => make(kind === "area" ? "textarea" : "input", {
     name, required: "", type: kind === "area" ? undefined : kind,
     autocomplete: kind === "password" ? "current-password" : "off",
   }));
   const submit = make("button", { class: "main" }, t(button));
+  const problem = make("p", { class: "problem", role: "alert", hidden: "" });
   const element = make("form", {
     onsubmit: async (event) => {
       event.preventDefault();
       submit.disabled = true;
-      notice("");
+      problem.hidden = true;
       try {
         await send(Object.fromEntries(inputs.map((input) => [input.name, input.value])));
         element.reset();
       } catch (error) {
-        notice(t(error.message));
+        Object.assign(problem, { textContent: t(error.message), hidden: false });
+        problem.scrollIntoView({ block: "nearest" });
       }
       submit.disabled = false;
     },
-  }, ...inputs.map((input) => make("label", {}, t(input.name), input)), submit);
+  }, ...inputs.map((input) => make("label", {}, t(input.name), input)), problem, submit);
   return element;
 }
 
@@ -138,6 +143,10 @@ async function listPage(boards, board) {
 async function topicPage(board, id) {
   const place = `${board}/${id}`;
   const topic = await api(`/api/posts/topic/${place}`);
+  for (let part = topic; part.more;) {
+    part = await api(`/api/posts/topic/${place}?after=${topic.answers.at(-1).id}`);
+    topic.answers.push(...part.answers);
+  }
   const seen = new Set(topic.answers.map((answer) => answer.id));
   const write = toWrite(form("reply", [["text", "area"]],
     (fields) => api(`/api/posts/topic/${place}`, fields)));
@@ -161,11 +170,11 @@ async function messagesPage() {
 
 async function talkPage(other) {
   const path = `/api/messages/talk/${encodeURIComponent(other)}`;
+  const { revision } = await api("/api/messages/talks"); // first, so that no message falls in between
   const draw = async () => (await api(path)).map((message) => post(message));
   const list = make("section", {}, ...await draw());
   const renew = async () => list.replaceChildren(...await draw());
-  const { revision } = await api("/api/messages/talks");
-  subscribe(`/api/messages/live?after=${revision}`, ({ name }) => name === other && renew());
+  subscribe(`/api/messages/live?after=${revision}`, ({ name }) => name === other && renew().catch(() => {}));
   return [make("h1", {}, t("write to", other)), list,
     form("send", [["text", "area"]], async (fields) => { await api(path, fields); await renew(); })];
 }
@@ -205,8 +214,8 @@ async function followDrill() {
       $("drill").hidden = false;
       if (keys !== shownKeys) await refreshList?.();
       shownKeys = keys;
-    } catch {
-      $("drill").hidden = true; // the drill service is optional
+    } catch (error) {
+      if (error.name !== "AbortError") $("drill").hidden = true; // the drill service is optional
     }
     await new Promise((resolve) => setTimeout(resolve, 1000));
   }
@@ -214,17 +223,30 @@ async function followDrill() {
 
 /* ---- layout and navigation ---- */
 
-function account(unread) {
+function account() {
   $("account").replaceChildren(...(me ? [
-    make("a", { href: "/messages" }, t("messages"), unread ? make("span", { class: "count" }, String(unread)) : ""),
+    make("a", { href: "/messages" }, t("messages"), make("span", { id: "unread", class: "count", hidden: "" })),
     make("span", {}, me),
     make("button", { class: "link", onclick: async () => { await api("/leave", {}); go("/"); } }, t("leave")),
   ] : [make("a", { href: "/enter" }, t("enter")), make("a", { href: "/join" }, t("join"))]));
 }
 
-async function draw() {
-  streams.forEach((stream) => stream.close());
-  streams = [];
+/* Polls, because a browser allows only six streams for all tabs of a site. */
+async function followUnread({ signal }) {
+  while (me && !signal.aborted) {
+    const found = !document.hidden && await api("/api/messages/talks").catch(() => null);
+    const unread = found?.talks?.reduce((sum, talk) => sum + talk.unread, 0);
+    if (found) Object.assign($("unread"), { textContent: unread, hidden: unread === 0 });
+    await new Promise((resolve) => setTimeout(resolve, 2000));
+  }
+}
+
+const pageInputs = () => [...$("page").querySelectorAll("input, textarea")];
+
+/* Shows the page for the URL. If that is the same page again, what has been typed is kept. */
+async function draw(isSamePage = false) {
+  visit.abort();
+  visit = new AbortController();
   refreshList = null;
   notice("");
   document.documentElement.lang = language;
@@ -235,19 +257,23 @@ async function draw() {
     const [user, boards, online] = await Promise.all(
       [api("/me"), api("/api/posts/boards"), api("/api/users/online")]);
     me = user.name;
-    const talks = me ? (await api("/api/messages/talks")).talks : [];
-    account(talks.reduce((sum, talk) => sum + talk.unread, 0));
+    account();
     $("online").textContent = t("online", online.length);
     $("boards").replaceChildren(...[{ id: "", [language]: t("all") }, ...boards].map((board) =>
       make("a", { href: `/${board.id}`, "aria-current": board.id === (first || "") && "page" }, board[language])));
     const page = first === "enter" || first === "join" ? enterPage(first === "join")
       : first === "messages" ? await (second ? talkPage(second) : messagesPage())
         : await (second ? topicPage(first, second) : listPage(boards, first));
+    const draft = new Map(isSamePage ? pageInputs().map(({ name, value }) => [name, value]) : []);
     $("page").replaceChildren(...page);
-    document.title = $("page").querySelector("h1")?.textContent || t("forum");
+    for (const input of pageInputs()) input.value = draft.get(input.name) ?? "";
   } catch (error) {
+    if (error.name === "AbortError") return;
+    if (!isSamePage) $("page").replaceChildren();
     notice(t(error.message));
   }
+  document.title = $("page").querySelector("h1")?.textContent || t("forum");
+  followUnread(visit);
 }
 
 async function go(path) {
@@ -263,9 +289,9 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   go(link.getAttribute("href"));
 });
-addEventListener("popstate", draw);
+addEventListener("popstate", () => draw());
 $("language").addEventListener("click", () => {
   language = localStorage.language = language === "en" ? "zh" : "en";
-  draw();
+  draw(true);
 });
 draw().then(followDrill);

@@ -20,7 +20,7 @@ export const words = {
     "this name is taken": "This name is taken.", "unknown user": "There is no user with this name.",
     "invalid name": "A name must consist of 2 to 20 letters, digits, “_” or “-”.",
     "wrong name or password": "Wrong name or password.", "bad request": "The request was not valid.",
-    "try again": "The forum is temporarily unavailable. Your text is still in the form, so please try again.",
+    "try again": "The forum is temporarily unavailable. Please try again.",
   },
   zh: {
     "language": "English", "forum": "论坛", "boards": "版块", "all": "最新",
@@ -42,6 +42,6 @@ export const words = {
     "this name is taken": "该用户名已被占用。", "unknown user": "没有这个用户。",
     "invalid name": "用户名须为 2 到 20 个文字、数字、“_”或“-”。",
     "wrong name or password": "用户名或密码错误。", "bad request": "操作没有成功。",
-    "try again": "论坛暂时没有响应。您写的内容还在，请重试。",
+    "try again": "论坛暂时没有响应。请重试。",
   },
 };
