@@ -1,21 +1,22 @@
 """A page in headless Chromium."""
 
 import os
+import shutil
 import subprocess
 
 from selenium import webdriver
-from selenium.common.exceptions import WebDriverException
+from selenium.common.exceptions import StaleElementReferenceException, TimeoutException, WebDriverException
 from selenium.webdriver.chrome.service import Service
-from selenium.webdriver.common.by import By
+from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.ui import WebDriverWait
 
 from harness.certs import openssl
 from harness.cluster import WAIT_S
 
 
-def install_certificate(home, authority, name):
+def install_certificate(home, authority, name, **subject):
     """Issues a client certificate, and imports it and its CA into the certificate store under `home`."""
-    cert, key = authority.sign(name)
+    cert, key = authority.sign(name, **subject)
     store, bundle = home / ".pki/nssdb", home / f"{name}.p12"
     store.mkdir(parents=True)
     openssl("pkcs12", "-export", "-in", cert, "-inkey", key, "-passout", "pass:secret", "-out", bundle)
@@ -28,7 +29,10 @@ class Page:
     def __init__(self, width=1280, height=900, home=None):
         """With `home`, the browser presents the certificate that is installed there, without asking."""
         options = webdriver.ChromeOptions()
-        for argument in "--headless=new", "--disable-gpu", "--disable-dev-shm-usage":
+        options.binary_location = shutil.which("chromium")
+        for argument in ("--headless=new", "--disable-gpu", "--disable-dev-shm-usage", "--disable-quic", "--no-first-run",
+                         "--disable-background-networking", "--disable-component-update", "--disable-sync",
+                         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"):
             options.add_argument(argument)
         if os.getuid() == 0:
             options.add_argument("--no-sandbox")  # Chromium refuses to run as root with its sandbox
@@ -38,8 +42,15 @@ class Page:
             env["HOME"] = str(home)
             options.add_experimental_option("prefs", {
                 "profile.content_settings.exceptions.auto_select_certificate": {"*,*": {"setting": {"filters": [{}]}}}})
-        self.browser = webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver", env=env))
+        self.browser = webdriver.Chrome(options=options, service=Service(shutil.which("chromedriver"), env=env))
+        self.log = []
         self.resize(width, height)
+
+    def hurry(self):
+        """Makes every page poll five times as often. Its timeouts stay as they are."""
+        self.browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": """
+            const original = setTimeout;
+            window.setTimeout = (fn, ms, ...rest) => original(fn, ms >= 1000 ? ms / 5 : ms, ...rest);"""})
 
     def resize(self, width, height):
         self.browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", {
@@ -62,7 +73,10 @@ class Page:
         def holds(_):
             return self.run(condition, *arguments)
         waiting = WebDriverWait(self.browser, WAIT_S, 0.05, [WebDriverException])
-        return waiting.until(holds, f"{condition}\n{self.text('body')}")
+        try:
+            return waiting.until(holds)
+        except TimeoutException:
+            raise AssertionError(f"{condition} {arguments}\n{self.text('body')[:3000]}\n{self.errors()}") from None
 
     def text(self, selector):
         """Returns the visible text of the first matching element, or "" if there is none."""
@@ -72,19 +86,67 @@ class Page:
         """Waits until the element's text is exactly `text`."""
         self.wait_for("document.querySelector(arguments[0])?.innerText === arguments[1]", selector, text)
 
+    def contains(self, selector, text):
+        self.wait_for("document.querySelector(arguments[0]).innerText.includes(arguments[1])", selector, text)
+
+    def texts(self, selector):
+        return self.run("[...document.querySelectorAll(arguments[0])].map((e) => e.innerText.trim())", selector)
+
+    def find(self, selector, text=""):
+        """Waits for a matching element whose text starts with `text`, and returns the first."""
+        return self.wait_for("[...document.querySelectorAll(arguments[0])].find((e) => e.innerText.startsWith(arguments[1]))",
+                             selector, text)
+
     def click(self, selector, text=""):
-        """Clicks the first matching element whose text starts with `text`."""
-        self.wait_for("""[...document.querySelectorAll(arguments[0])]
-            .some((e) => e.innerText.startsWith(arguments[1]))""", selector, text)
-        elements = self.browser.find_elements(By.CSS_SELECTOR, selector)
-        next(e for e in elements if e.text.startswith(text)).click()
+        """Tries again if the page replaces the element meanwhile."""
+        waiting = WebDriverWait(self.browser, WAIT_S, 0.05, [StaleElementReferenceException])
+        waiting.until(lambda _: self.find(selector, text).click() or True)
 
     def press(self, *keys):
         self.browser.switch_to.active_element.send_keys(*keys)
 
+    def fill(self, selector, *keys):
+        """Replaces the text of an input."""
+        self.find(selector).send_keys(Keys.CONTROL, "a", Keys.NULL, *keys)
+
+    def sign_in(self, name):
+        self.fill("dialog input", name, Keys.TAB, "secret", Keys.ENTER)
+        self.shows("#user", f"Sign out {name}")
+
+    def hold(self, path):
+        """Delays the responses to requests for `path` until release(). The page lists their signals in `held`."""
+        self.run("""(() => {
+            const original = fetch, { promise, resolve } = Promise.withResolvers();
+            Object.assign(window, { held: [], release: () => { window.fetch = original; resolve(); } });
+            window.fetch = async (url, options) => {
+              const response = await original(url, options);
+              if (url.startsWith(arguments[0])) await (held.push(options.signal), promise);
+              return response;
+            };
+        })()""", path)
+
+    def release(self):
+        self.run("release()")
+
+    def block(self, *paths):
+        """Makes requests for these paths fail, and no others."""
+        self.browser.execute_cdp_cmd("Network.enable", {})
+        self.browser.execute_cdp_cmd("Network.setBlockedURLs", {"urls": [f"*{path}" for path in paths]})
+
+    def logged(self):
+        self.log += [entry for entry in self.browser.get_log("browser") if entry["level"] == "SEVERE"]
+        return self.log
+
+    def clear_log(self):
+        self.logged().clear()
+
     def errors(self):
-        """Returns the exceptions and Content Security Policy violations since the last call."""
-        return [entry["message"] for entry in self.browser.get_log("browser") if entry["level"] == "SEVERE"]
+        """Returns the exceptions and Content Security Policy violations."""
+        return [entry["message"] for entry in self.logged() if entry["source"] != "network"]
+
+    def denials(self):
+        """Returns the requests that failed with status 403."""
+        return [entry["message"] for entry in self.logged() if "status of 403" in entry["message"]]
 
     def close(self):
         self.browser.quit()

@@ -13,7 +13,7 @@ from selenium.webdriver.common.keys import Keys
 from harness import layout
 from harness.backup import Backup, add_base_backup, wait_archived
 from harness.certs import Authority
-from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
+from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, leader_of, run, wait_until
 from harness.faultfs import FaultFs
 from harness.faults import FAST, Writers
 from harness.standby import standbys_of, wait_replicating, wait_value
@@ -22,6 +22,7 @@ from harness.witness import two_sites
 from page import Page, install_certificate
 
 ZONES = "rack-a", "rack-b", "rack-c"
+VIEWS = "", "keys/", "watch/", "leases", "users", "backups", "changes", "alarms"
 
 
 @pytest.fixture(scope="module")
@@ -37,21 +38,6 @@ def node(cluster):
     return cluster.nodes[0]
 
 
-@pytest.fixture(scope="module")
-def browser():
-    with Page() as page:
-        yield page
-
-
-@pytest.fixture
-def page(browser):
-    """Fails the test on a script error or a Content Security Policy violation."""
-    browser.open("about:blank")
-    browser.errors()
-    yield browser
-    assert browser.errors() == []
-
-
 def console(node, view=""):
     return f"{node.client_url}/console#/{view}"
 
@@ -59,14 +45,6 @@ def console(node, view=""):
 def put(node, key, value):
     request = {"key": base64.b64encode(key).decode(), "value": base64.b64encode(value).decode()}
     urllib.request.urlopen(f"{node.client_url}/v3/kv/put", json.dumps(request).encode()).close()
-
-
-def contains(page, selector, text):
-    page.wait_for("document.querySelector(arguments[0]).innerText.includes(arguments[1])", selector, text)
-
-
-def texts(page, selector):
-    return page.run("[...document.querySelectorAll(arguments[0])].map((e) => e.innerText.trim())", selector)
 
 
 def dot_colors(page):
@@ -88,9 +66,7 @@ def enable_auth(node, *commands):
 
 def sign_in(page, url, name):
     page.open(url)
-    page.wait_for("document.querySelector('dialog').open")
-    page.press(name, Keys.TAB, "secret", Keys.ENTER)
-    page.shows("#user", f"Sign out {name}")
+    page.sign_in(name)
 
 
 def test_bulk_changes_are_listed_with_a_sample(page):
@@ -104,7 +80,6 @@ def test_bulk_changes_are_listed_with_a_sample(page):
         page.shows("details pre", "Key:    board/00\nBefore: <b>a post</b>\nAfter:  (deleted)")
         assert page.text("summary").endswith('40 keys deleted under "board/"')
         assert page.text("details p") == "None of the 40 keys remain."
-        page.open("about:blank")
 
 
 def test_the_sample_of_a_secret_is_hidden(page):
@@ -117,7 +92,6 @@ def test_the_sample_of_a_secret_is_hidden(page):
         node.wait_for("holdfastctl undo 1")
         page.open(console(node, "changes"))
         page.shows("details pre", "Key:    vault/00\nBefore: (hidden)\nAfter:  (deleted)")
-        page.open("about:blank")
 
 
 def test_heading_shows_fault_tolerance(page):
@@ -130,7 +104,7 @@ def test_heading_shows_fault_tolerance(page):
         page.shows("h1", "Degraded: one more failure loses quorum")
         page.wait_for("document.querySelector('.findings').innerText.includes('n2 is down')")
         wait_until(lambda: dot_colors(page) == ["good", "bad", "good"])
-        wait_until(lambda: texts(page, ".latencies td.bad") == 4 * ["broken"])
+        wait_until(lambda: page.texts(".latencies td.bad") == 4 * ["broken"])
         others[1].kill()
         page.shows("h1", "Unavailable: quorum is lost")
         page.click(".findings a")
@@ -139,14 +113,13 @@ def test_heading_shows_fault_tolerance(page):
         node.kill()
         page.shows("h1", "State unknown")
         assert dot_colors(page) == 3 * ["quiet"]
-        page.errors()  # discard the errors of requests without a quorum
 
 
 def test_the_root_path_leads_to_the_console_and_headings_keep_their_acronyms(node, page):
     page.open(node.client_url)
     page.click("#views a", "Alarms")
-    contains(page, "main", "CA expires")
-    assert {"CRL expired", "No leader"} <= set(texts(page, "summary"))
+    page.contains("main", "CA expires")
+    assert {"CRL expired", "No leader"} <= set(page.texts("summary"))
 
 
 def test_a_degraded_member_is_named(page):
@@ -157,12 +130,11 @@ def test_a_degraded_member_is_named(page):
         with Writers([leader]) as writers:
             writers.run()
             page.open(console(leader))
-            contains(page, ".findings", f"{slow.name} is degraded by a slow disk")
-            contains(page, ".latencies", f"{slow.name} has a slow disk")
+            page.contains(".findings", f"{slow.name} is degraded by a slow disk")
+            page.contains(".latencies", f"{slow.name} has a slow disk")
             page.click(".findings a", f"{slow.name} is degraded")
-            contains(page, ".finding[open]", "latency of every disk and link")
+            page.contains(".finding[open]", "latency of every disk and link")
             disk.send("clear")
-            page.open("about:blank")  # a poll of the stopped cluster would log an error
 
 
 def test_keys_and_values_are_not_interpreted_as_html(node, page):
@@ -271,7 +243,6 @@ def test_users_log_in(page):
         page.wait_for("document.querySelector('dialog').open")
         page.press("root", Keys.TAB, "secret", Keys.ENTER)
         page.shows("pre", "value")
-        page.errors()  # discard the errors of denied requests
 
 
 def test_the_cluster_view_does_not_need_the_root_role(page):
@@ -280,15 +251,15 @@ def test_the_cluster_view_does_not_need_the_root_role(page):
         enable_auth(node)
         sign_in(page, console(node), "ann")
         page.shows("h1", "Healthy: tolerates 1 failure")
-        assert sorted(texts(page, "[data-label=Role]")) == ["follower", "follower", "leader"]
-        assert texts(page, ".address") == [n.client_url for n in cluster.nodes]
-        assert texts(page, ".findings .bad") == []
+        assert sorted(page.texts("[data-label=Role]")) == ["follower", "follower", "leader"]
+        assert page.texts(".address") == [n.client_url for n in cluster.nodes]
+        assert page.texts(".findings .bad") == []
         last.kill()
         page.shows("h1", "Degraded: one more failure loses quorum")
         wait_until(lambda: dot_colors(page) == ["good", "good", "bad"])
         second.kill()
         page.shows("h1", "Unavailable: quorum is lost")
-        assert not any("403" in error for error in page.errors())
+        assert page.denials() == []
 
 
 def test_a_slow_login_does_not_look_like_a_lost_leader(page):
@@ -299,9 +270,8 @@ def test_a_slow_login_does_not_look_like_a_lost_leader(page):
         page.wait_for("document.querySelector('dialog').open")
         page.wait_for("(window.timeout ??= AbortSignal.timeout(5000)).aborted")  # as has that of the first request
         page.press("root", Keys.TAB, "secret", Keys.ENTER)
-        page.wait_for("document.querySelector('h1').innerText !== 'Connecting…'")
+        page.wait_for("document.querySelector('.overview h1').innerText !== 'Connecting…'")
         assert page.text("h1") == "Single member: no fault tolerance"
-        page.errors()  # discard the error of the anonymous request
 
 
 def test_a_user_sees_the_keys_and_roles_that_they_may_read(page):
@@ -319,15 +289,14 @@ def test_a_user_sees_the_keys_and_roles_that_they_may_read(page):
         page.wait_for("document.querySelector('[role=tree]').innerText.split(/\\s+/).join() === arguments[0]", ",".join(rows))
         search(page, "1")
         page.shows(".tree [role=status]", "3 matches in 4 keys.")
-        assert texts(page, ".matches a") == ["app/a/1", "app/c/1", "z1"]
+        assert page.texts(".matches a") == ["app/a/1", "app/c/1", "z1"]
         page.click("#views a", "Users")
-        contains(page, "main", "write: prefix drop/")
-        assert texts(page, "tbody th") == ["ann", "app", "more"]
+        page.contains("main", "write: prefix drop/")
+        assert page.texts("tbody th") == ["ann", "app", "more"]
         page.click("#user")
         sign_in(page, console(node, "users"), "root")
-        contains(page, "main", "unused")
-        assert texts(page, "tbody th")[:2] == ["ann", "root"]
-        page.errors()  # discard the errors of denied requests
+        page.contains("main", "unused")
+        assert page.texts("tbody th")[:2] == ["ann", "root"]
 
 
 def test_a_user_is_identified_by_a_client_certificate(tmp_path):
@@ -343,19 +312,19 @@ def test_a_user_is_identified_by_a_client_certificate(tmp_path):
             holdfastctl(node.client_url, f"--cacert={authority.cert}", f"--cert={cert}", f"--key={key}", *command.split())
         page.open(console(node))
         page.shows("h1", "Single member: no fault tolerance")
-        contains(page, "main", "require the root role")
+        page.contains("main", "require the root role")
         page.click("#views a", "Keys")
         page.wait_for("document.querySelector('.tree input[name=name]')")
         page.run("document.querySelector('.tree input[name=name]').focus()")
         page.press("ann", Keys.ENTER)
         page.shows("[role=treeitem]", "mine")
-        assert texts(page, "[role=treeitem]") == ["mine"]
+        assert page.texts("[role=treeitem]") == ["mine"]
         page.click("[role=treeitem]", "mine")
         page.shows("pre", "value")
         page.open(console(node, "keys/theirs"))
         page.shows(".value .note", "permission denied")
-        assert not page.run("document.querySelector('dialog').open")
-        assert [error for error in page.errors() if "status of 403" not in error] == []
+        assert not page.run("document.querySelector('dialog')")
+        assert page.errors() == []
 
 
 def search(page, text):
@@ -381,13 +350,12 @@ def test_the_witness_and_spares_are_shown(page):
         flags = [*node.flags, "--spare", node.peer_url]
         cluster.nodes.append(spare := Node("extra", cluster.directory, *free_ports(2), flags).start())
         page.open(console(node))
-        contains(page, ".others", f"Witness is usable\nSpare extra is available at {spare.peer_url}")
+        page.contains(".others", f"Witness is usable\nSpare extra is available at {spare.peer_url}")
         enable_auth(node)
         page.open("about:blank")
         sign_in(page, console(node), "ann")
         page.shows(".others", "Witness is usable\n1 spare available")
         page.shows("h1", "Healthy: tolerates 1 failure")
-        page.errors()  # discard the errors of denied requests
 
 
 def test_standbys_are_shown(tmp_path, page):
@@ -406,15 +374,14 @@ def test_standbys_are_shown(tmp_path, page):
             page.shows(".recovery [data-key='the region'] .dot", "yes")
             page.open(console(group.nodes[0]))
             page.shows("h1", "Standby: read-only")
-            assert texts(page, ".findings .bad") == []
-            contains(page, ".headline p", "This standby follows a member")
+            assert page.texts(".findings .bad") == []
+            page.contains(".headline p", "This standby follows a member")
             wait_value(group, "value")
             page.click("#views a", "Keys")
             page.shows("[role=treeitem]", "key")
-            page.errors()  # a standby rejects everything but serializable reads
             page.open(console(node))
             group.nodes[0].kill()
-            contains(page, "tr.standby", "ago: it is down or cut off")
+            page.contains("tr.standby", "ago: it is down or cut off")
             page.shows("h1", "Degraded: a standby needs attention")
             assert page.run("document.querySelector('tr.standby .dot').className") == "dot warn"
 
@@ -446,7 +413,7 @@ def test_kubernetes_objects_are_decoded_and_compared_by_field(node, page):
                "metadata.creationTimestamp: 2023-11-14T22:13:20Z\nmetadata.labels[app]: web\n"
                "spec.replicas: 3\nspec.4.1: Recreate")
     page.click("tbody tr:nth-child(2) input[name=from]")
-    assert texts(page, ".removed, .added") == ["- spec.replicas: 2", "+ spec.replicas: 3"]
+    assert page.texts(".removed, .added") == ["- spec.replicas: 2", "+ spec.replicas: 3"]
 
 
 def test_a_diff_shows_empty_fields_and_mentions_what_it_omits(node, page):
@@ -456,13 +423,13 @@ def test_a_diff_shows_empty_fields_and_mentions_what_it_omits(node, page):
         page.open(console(node, f"keys//registry/{name}"))
         page.shows("main h2", f"/registry/{name}")
         page.click("tbody tr:nth-child(2) input[name=from]")
-        return texts(page, ".removed, .added")
+        return page.texts(".removed, .added")
     policy = b"networking.k8s.io/v1", b"NetworkPolicy"
     assert compare("policy", *policy, ([], []), ([], [(2, b"")])) == ["+ spec.ingress[0]: {}"]
     assert compare("other", b"v1", b"X", ([], []), ([], [(2, b""), (4, 0)])) == ["+ 2.2: (empty)", "+ 2.4: 0"]
     assert page.text("pre").count("(empty)") == 1
     assert compare("managed", b"v1", b"X", *(([(17, message((7, fields)))], []) for fields in (b"a", b"b"))) == []
-    page.shows(".value [role=status]", "The values differ, but not in what is shown here.")
+    page.shows(".value .same", "The values differ, but not in what is shown here.")
 
 
 def secret(password):
@@ -484,11 +451,13 @@ def test_a_secret_is_hidden_until_asked_for(node, page, name, encode, changed):
     page.shows("main [role=status]", "2 events.")
     assert "hunter" not in page.run("document.body.outerHTML")
     page.click(".events .key a")
-    contains(page, "pre", "kind: Secret")
+    page.contains("pre", "kind: Secret")
     assert "hunter" not in page.run("document.body.outerHTML")
-    assert texts(page, ".value .actions button") == ["Show secret", "Reload", "Delete"]
+    page.click("button", "Older versions")
+    page.contains(".value", "no older one")
+    assert page.texts(".value .actions button") == ["Show secret", "Delete"]
     page.click("tbody tr:nth-child(2) input[name=from]")
-    assert changed in texts(page, ".added")
+    assert changed in page.texts(".added")
     assert "hunter" not in page.run("document.body.outerHTML")
     page.click("button", "Show secret")
     assert "(hidden)" not in page.text("pre") and (name == "damaged" or "hunter2" in page.text("pre"))
@@ -503,8 +472,8 @@ def test_backups_view_shows_the_latest_restore_point(tmp_path, page):
         page.wait_for("document.querySelector('.target input')")
         page.run("document.querySelector('.target input').focus()")
         page.press(Keys.HOME)
-        command = shlex.split(page.text("section pre").replace("PREFIX", "key"))
-        holdfastctl(node.endpoint, *command[1:], f"--repository=file://{tmp_path}", f"--into={node.endpoint}")
+        page.fill("[name=prefix]", "key")
+        run([HOLDFASTCTL, *shlex.split(page.text("section pre"))[1:]])
 
 
 def test_backups_view_reports_a_failed_verification(tmp_path, page):
@@ -518,8 +487,8 @@ def test_backups_view_reports_a_failed_verification(tmp_path, page):
         node.start().wait_ready()
         page.open(console(node, "backups"))
         page.shows("h1", "The backup has failed verification")
-        page.click(".note a")
-        contains(page, ".finding[open]", "The leader takes a new base backup")
+        page.click(".note a[href$=VerificationFailed]")
+        page.contains(".finding[open]", "The leader takes a new base backup")
         page.click("#views a", "Cluster")
         page.wait_for("""/\\d/.test(document.querySelector('[data-label="Fsync p99"]').innerText)""")
 
@@ -533,15 +502,14 @@ def test_backups_view_lists_base_backups_and_restore_points_for_root(tmp_path, p
         holdfastctl(node.endpoint, "backup", "mark", "before-upgrade", "--repository", backup.url)
         enable_auth(node)
         sign_in(page, console(node, "backups"), "ann")
-        contains(page, "main", "named restore points require the root role")
-        assert not any("403" in error for error in page.errors())
+        page.contains("main", "named restore points require the root role")
+        assert page.denials() == []
         page.click("#user")
         sign_in(page, console(node, "backups"), "root")
         page.shows("#points tbody th", "before-upgrade")
-        taken = texts(page, "#bases tbody th")
+        taken = page.texts("#bases tbody th")
         assert len(taken) == 3 and page.text(".ends span") == f"Since: {taken[-1]}"
-        assert len(texts(page, ".timeline .base")) == 3
-        page.errors()  # discard the errors of anonymous requests
+        assert len(page.texts(".timeline .base")) == 3
 
 
 def plant_restore_point(timeline, name, created_ms):
@@ -563,10 +531,9 @@ def test_a_planted_restore_point_does_not_freeze_the_console(tmp_path, page):
         wait_archived(cluster)
         plant_restore_point(layout.timeline_of(backup.segments()[0]), "planted", 2 ** 63)
         page.open(console(node, "backups"))
-        contains(page, "#points", "planted (unsigned)\tinvalid time")
+        page.contains("#points", "planted (unsigned)\tinvalid time")
         node.kill()
-        contains(page, "#notice", "The data shown is stale")
-        page.errors()  # discard the errors of the failed requests
+        page.contains("#notice", "The data shown is stale")
 
 
 def test_a_suspended_cluster_is_reported(tmp_path, page):
@@ -577,9 +544,7 @@ def test_a_suspended_cluster_is_reported(tmp_path, page):
     with Cluster(1, [*FAST, *flags]) as cluster:
         page.open(console(cluster.start().nodes[0]))
         backup.root.rename(tmp_path / "unmounted")
-        contains(page, "main", "the leader is waiting for the backup repository")
-        page.open("about:blank")
-        page.errors()  # discard the errors of requests that timed out
+        page.contains("main", "the leader is waiting for the backup repository")
 
 
 def test_a_view_that_fails_does_not_stop_the_updates(page):
@@ -592,17 +557,16 @@ def test_a_view_that_fails_does_not_stop_the_updates(page):
         }))""")
         page.wait_for("window.failures >= 2")
         page.open("about:blank")
-        page.errors()
+        page.clear_log()
 
 
 def test_a_member_cannot_inject_shell_commands(page):
     with Cluster(1, [*FAST, "--advertise-client-urls=unix:///tmp/a;reboot"]) as cluster:
         node = cluster.start().nodes[0]
         page.open(console(node))
-        contains(page, "main", "unix:///tmp/a;reboot")
+        page.contains("main", "unix:///tmp/a;reboot")
         page.open(console(node, "backups"))
-        contains(page, "pre", "--endpoints=URL snapshot save")
-        page.open("about:blank")
+        page.contains("pre", f"snapshot save --endpoints={node.client_url} backup.db")
 
 
 def test_a_phone_shows_whole_words(node, page):
@@ -610,11 +574,15 @@ def test_a_phone_shows_whole_words(node, page):
     page.open(console(node))
     page.wait_for("[...document.querySelectorAll('.leader-span')].some((e) => /^n\\d$/.test(e.innerText))")
     page.open(console(node, "backups"))
-    contains(page, "pre", "snapshot save")
+    page.contains("pre", "snapshot save")
     assert page.run("[...document.querySelectorAll('pre span')].map((e) => e.getClientRects().length)") == [1] * 5
-    with urllib.request.urlopen(page.run("document.querySelector('main a').href")) as manual:
+    with urllib.request.urlopen(page.run("document.querySelector('main a[target]').href")) as manual:
         assert b"--backup-repository" in manual.read()
-    page.resize(1280, 900)
+
+
+def visit(page, node, view):
+    page.open(console(node, view))
+    page.wait_for("document.querySelector('#served').innerText !== '' && !document.querySelector('main').innerText.includes('Loading')")
 
 
 @pytest.mark.parametrize("width", [1280, 800, 390])
@@ -622,20 +590,17 @@ def test_nothing_is_wider_than_the_window(node, page, width):
     """Even on a phone, only the text of a value may scroll horizontally."""
     put(node, b"wide/" + 60 * b"key" + b"/name", 60 * b"value" + bytes(range(256)))
     page.resize(width, 800)
-    for view in "", "keys/", "keys/wide/" + 60 * "key" + "/name", "watch/wide/", "leases", "users", "backups", "changes", "alarms":
-        page.open(console(node, view))
-        page.wait_for("document.querySelector('#served').innerText !== ''")
+    for view in *VIEWS, "keys/wide/" + 60 * "key" + "/name", "watch/wide/":
+        visit(page, node, view)
         wide = page.run("""document.documentElement.scrollWidth <= arguments[0] ? [] : [...document.querySelectorAll('main *')]
             .filter((e) => e.getBoundingClientRect().right > arguments[0]).map((e) => e.outerHTML.slice(0, 200))""", width)
         assert wide == [], view
-    page.resize(1280, 900)
 
 
 def test_every_control_has_an_accessible_name(node, page):
     """Screen readers need a label for every interactive element."""
-    for view in "", "keys/edit", "watch/", "leases", "users", "backups", "changes", "alarms":
-        page.open(console(node, view))
-        page.wait_for("document.querySelector('h1')")
+    for view in *VIEWS, "keys/edit":
+        visit(page, node, view)
         nameless = page.run("""[...document.querySelectorAll('a, button, input, textarea, summary, meter, [tabindex="0"]')]
             .filter((e) => e.checkVisibility() && !(e.innerText || e.ariaLabel || e.labels?.length))
             .map((e) => e.outerHTML)""")

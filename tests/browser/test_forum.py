@@ -1,5 +1,6 @@
 """The example forum in a browser, while members are killed and a faulty job deletes a board."""
 
+import json
 import os
 import re
 import signal
@@ -12,7 +13,12 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.support.ui import WebDriverWait
 
 from harness.cluster import WAIT_S, holdfastctl, wait_until
+from harness.deployment import as_tested
+from harness.fixtures import machines  # noqa: F401
+from harness.http1 import b64
+from harness.pages import steps_of
 from page import Page
+from sites import SecureSite
 
 RUN = Path(__file__).resolve().parents[2] / "examples/forum/run"
 BOARD = "forum/in/tech/"
@@ -29,9 +35,6 @@ class User(Page):
 
     def open(self, path):
         self.browser.get(self.url + path)
-
-    def find(self, selector):
-        return self.wait(lambda browser: browser.find_element(By.CSS_SELECTOR, selector))
 
     def sees(self, text):
         self.wait(lambda browser: text in browser.find_element(By.ID, "page").text)
@@ -74,13 +77,19 @@ class User(Page):
 class Forum:
     """The `run` script and its output."""
 
-    def __init__(self):
-        self.process = subprocess.Popen([sys.executable, RUN, "--port", "0"], text=True,
+    def __init__(self, *flags):
+        self.process = subprocess.Popen([sys.executable, RUN, "--port", "0", *flags], text=True,
                                         stdout=subprocess.PIPE)
         self.members = {}
         self.endpoints = ""
         self.url = self.read_until(r"web listening on (\S+)")
-        wait_until(lambda: len(self.contents("forum/services/")) == 8, "the services did not register")
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.terminate()
+        self.process.communicate()
 
     def read_until(self, pattern):
         for line in self.process.stdout:
@@ -102,10 +111,9 @@ class Forum:
 
 @pytest.fixture
 def forum():
-    forum = Forum()
-    yield forum
-    forum.process.terminate()
-    forum.process.communicate()
+    with Forum() as forum:
+        wait_until(lambda: len(forum.contents("forum/services/")) == 8, "the services did not register")
+        yield forum
 
 
 @pytest.fixture
@@ -198,3 +206,120 @@ def test_faulty_job_is_undone(forum, people, tmp_path):
     mara.wait(lambda browser: browser.find_element(By.LINK_TEXT, "Alerts for Redis").click() or True)
     mara.sees("And link to a runbook.")
     mara.write("Here it is again.")
+
+
+@pytest.fixture(scope="module")
+def secure(authority, tmp_path_factory):
+    """The forum as a client with a certificate, whose user may touch only its own keys."""
+    directory = tmp_path_factory.mktemp("forum")
+    with SecureSite(directory, authority, 1) as site:
+        site.enable_auth("user add forum --no-password", "role add forum", "user grant-role forum forum",
+                         "role grant-permission forum readwrite forum/ --prefix")
+        authority.sign("forum", into=(directory / "client.crt", directory / "client.key"))
+        (directory / "context.yaml").write_text(
+            f"endpoints: {site.node.client_url}\ncacert: {authority.cert}\ncert: client.crt\nkey: client.key\n")
+        with Forum("--context", directory) as forum, User(forum.url) as site.mara:
+            wait_until(lambda: len(site.ctl("get", "forum/services/", "--prefix", "--keys-only").split()) == 7)
+            site.mara.join("Mara")
+            yield site
+
+
+@pytest.mark.smoke
+def test_replies_after_the_500th_are_shown(secure):
+    mara = secure.mara
+    mara.create_topic("books", "Long", "A long topic")
+    prefix = "forum/in/books/replies/" + mara.run("location.pathname").split("/")[2]
+    for first in range(0, 1100, 100):
+        secure.post("kv/txn", success=[{"request_put": {
+            "key": b64(f"{prefix}/{i:013}-0".encode()), "value": b64(json.dumps({"author": "Ada", "text": f"#{i}", "at": i}).encode())}}
+            for i in range(first, first + 100)])
+    mara.browser.refresh()
+    mara.send(text="The last")
+    mara.sees("The last")
+    assert mara.texts(".post .text")[1:] == [*(f"#{i}" for i in range(1100)), "The last"]
+
+
+def test_a_form_error_is_on_the_screen(secure):
+    mara = secure.mara
+    mara.resize(390, 300)
+    mara.open("/lounge")
+    mara.send(title=121 * "x", text="text")
+    box = mara.run("arguments[0].getBoundingClientRect()", mara.find("[role=alert]", "This text is too long."))
+    mara.resize(1280, 900)
+    assert 0 <= box["top"] < box["bottom"] <= 301
+
+
+def test_the_unread_badge_follows_the_messages(secure):
+    mara = secure.mara
+    mara.open("/")
+    with User(mara.url) as omar:
+        omar.join("Omar")
+        omar.open("/messages/Mara")
+        omar.send(text="Hello")
+        mara.find("#unread:not([hidden])", "1")
+    mara.click("#account a")
+    mara.click("main a", "Omar")
+    mara.find("h1", "Write to Omar")
+    assert mara.text("#account a") == "Messages"
+
+
+def test_changing_the_language_keeps_a_draft(secure):
+    mara = secure.mara
+    mara.open("/lounge")
+    mara.fill("[name=title]", "Half")
+    mara.fill("[name=text]", "a thought")
+    for button in "发布", "Publish":
+        mara.click("#language")
+        mara.shows("button.main", button)
+        assert mara.run("[...document.querySelectorAll('main [name]')].map((e) => e.value)") == ["Half", "a thought"]
+
+
+def test_an_unknown_board_is_not_found(secure):
+    secure.mara.open("/no-such-board")
+    secure.mara.shows("#notice", "This page does not exist or has been deleted.")
+    assert secure.mara.text("#page") == ""
+
+
+def test_a_missing_context_is_explained(tmp_path):
+    done = subprocess.run([sys.executable, RUN, "--context", tmp_path], capture_output=True, text=True, timeout=WAIT_S)
+    assert done.returncode == 1 and "No such file or directory. List `forum` under `clients`" in done.stderr
+
+
+def test_the_forum_survives_the_disasters_of_its_readme(machines):  # noqa: F811
+    english, chinese = (steps_of(f"../examples/forum/{name}", as_tested) for name in ("README.md", "README.zh.md"))
+    assert [step.command for step in english] == [step.command for step in chinese]
+    connect, lose_member, start_member, lose_disks, restore, lose_region = english
+    texts = []
+
+    def request(path, **body):
+        """Repeats it while the forum is unavailable, as a user would."""
+        command = "curl -sf -b cookies -c cookies http://127.0.0.1:8080" + path + (f" -d '{json.dumps(body)}'" if body else "")
+        results = []
+        wait_until(lambda: results.append(machines.call(command)) or results[-1][0] == 0, f"{path} keeps failing")
+        return json.loads(results[-1][1])
+
+    def start():
+        machines.sh(f"{sys.executable} {RUN} --context prod/forum >>forum.log 2>&1 & echo $! >forum.pid")
+
+    def post(text):
+        request("/api/posts/board/tech", title=text, text=text)
+        texts.append(text)
+        assert {topic["title"] for topic in request("/api/posts/board/tech")} == set(texts)
+        machines.sh(f"holdfastctl backup mark after-{text}")  # waits for the archive
+
+    machines.follow("set-up-a-cluster")
+    machines.take(connect)
+    start()
+    request("/enter/join", name="Mara", password="secret")
+    post("start")
+    machines.take(lose_member)
+    post("member")
+    for step in start_member, lose_disks, restore:
+        machines.take(step)
+    post("disks")
+    machines.follow("set-up-standbys")
+    machines.sh("kill $(cat forum.pid); tail --pid=$(cat forum.pid) -f /dev/null")
+    start()
+    post("standbys")
+    machines.take(lose_region)
+    post("region")

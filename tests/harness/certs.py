@@ -47,14 +47,14 @@ class Authority:
              into=None, age_days=0):
         """Returns the paths of the certificate and the key. Replaces the files in `into`, if given.
 
-        The certificate was issued `age_days` ago, and expires in `days`."""
+        The certificate was issued `age_days` ago, and expires in `days`. If `common_name` is None, it has none."""
         cert, key = self.paths(name)
         request = os.path.join(self.directory, f"{name}.csr")
         extensions = os.path.join(self.directory, f"{name}.ext")
         with open(extensions, "w", encoding="ascii") as out:
             out.write(f"subjectAltName={hosts}\nextendedKeyUsage=serverAuth,clientAuth\n")
         openssl("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                "-keyout", key, "-out", request, "-subj", f"/O=tests/CN={common_name or name}")
+                "-keyout", key, "-out", request, "-subj", "/O=tests" + ("" if common_name is None else f"/CN={common_name or name}"))
         openssl("x509", "-req", "-in", request, "-CA", self.cert, "-CAkey", self.key,
                 "-CAcreateserial", "-out", cert, "-days", str(days), "-extfile", extensions)
         if age_days:
