@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [lint, perf-check, docs, test, test-slow,
+        target: [lint, perf-check, docs, test, test-browser-smoke, test-slow,
                  tidy, test-clang, test-tsan, coverage-raft, test-package, test-portable]
     container:
       image: debian:12

@@ -102,6 +102,10 @@ class Page:
         waiting = WebDriverWait(self.browser, WAIT_S, 0.05, [StaleElementReferenceException])
         waiting.until(lambda _: self.find(selector, text).click() or True)
 
+    def activate(self, selector, text=""):
+        """Like click, but without the mouse, which is much faster."""
+        self.run("arguments[0].click()", self.find(selector, text))
+
     def press(self, *keys):
         self.browser.switch_to.active_element.send_keys(*keys)
 

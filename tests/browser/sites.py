@@ -56,11 +56,13 @@ class PlainSite(contextlib.ExitStack):
         return run(command, env={"HOME": str(self.home), "PATH": f"{BUILD}:{os.environ['PATH']}"}, **options)
 
     def ctl(self, *words, **options):
-        return self.run(["holdfastctl", f"--endpoints={self.node.client_url}", *self.login, *words], **options).stdout.decode()
+        command = ["holdfastctl", f"--endpoints={self.node.client_url}", *self.login, *words]
+        return self.run(command, **options).stdout.decode()
 
     def post(self, path, node=None, **request):
         headers = {"Authorization": self.token} if self.token else {}
-        request = urllib.request.Request(f"{(node or self.node).client_url}/v3/{path}", json.dumps(request).encode(), headers)
+        url = f"{(node or self.node).client_url}/v3/{path}"
+        request = urllib.request.Request(url, json.dumps(request).encode(), headers)
         with urllib.request.urlopen(request, timeout=WAIT_S, context=self.tls) as response:
             return json.load(response)
 
@@ -91,7 +93,8 @@ class PlainSite(contextlib.ExitStack):
 
     def enable_auth(self, *commands):
         """Adds the users root and ann, whose password is "secret"."""
-        for command in ("user add root:secret", "user grant-role root root", "user add ann:secret", *commands, "auth enable"):
+        users = "user add root:secret", "user grant-role root root", "user add ann:secret"
+        for command in *users, *commands, "auth enable":
             self.ctl(*command.split())
         self.login = ["--user=root:secret"]
         self.token = self.post("auth/authenticate", name="root", password="secret")["token"]
@@ -114,7 +117,8 @@ class SecureSite(PlainSite):
         self.context = {"cacert": ca, "cert": cert, "key": key, "repository": url, "keys": recovery}
         cert, key = self.authority.sign("member", into=(self.home / "member.crt", self.home / "member.key"))
         tls = f"cert-file={cert}", f"key-file={key}", f"trusted-ca-file={ca}", "client-cert-auth"
-        return [f"--backup-repository={url}", f"--backup-keys={members}", *(f"--{side}{flag}" for side in ("", "peer-") for flag in tls)]
+        return [f"--backup-repository={url}", f"--backup-keys={members}",
+                *(f"--{side}{flag}" for side in ("", "peer-") for flag in tls)]
 
     def __enter__(self):
         super().__enter__()

@@ -9,7 +9,8 @@ from selenium.webdriver.common.keys import Keys
 from harness.http1 import b64
 
 SEED = 108
-TEXT = [*"a \t\n\r\\\"\x01\x7f\x85\xa0\xe9\u2028\u202e\u240d\ufeff\ufffd中😀", "\r\n", "\\x41", "e\u0301", "&amp;", "</textarea>"]
+TEXT = [*"a \t\n\r\\\"\x01\x7f\x85\xa0\xe9\u2028\u202e\u240d\ufeff\ufffd中😀",
+        "\r\n", "\\x41", "e\u0301", "&amp;", "</textarea>"]
 BINARY = [b"\0", b"\xff", b"\x80", b"\xe4\xb8", b"\xed\xa0\x80", b"\xc0\x80"]
 
 
@@ -43,11 +44,12 @@ def test_any_value_survives_edit_and_save(site, page):
         site.put(key.encode(), value)
         open_key(site, page, key)
         for name, is_typed in [*((name, False) for name in page.texts(".choice button")), ("", True)]:
-            page.click(".choice button", name)
-            page.click("button", "Edit")
+            page.activate(".choice button", name)
+            page.activate("button", "Edit")
             if is_typed:
-                page.press(Keys.CONTROL, Keys.END, Keys.NULL, "20" if page.find("textarea").accessible_name.endswith("Hex") else " ")
-            page.click("button", "Save")
+                is_hex = page.find("textarea").accessible_name.endswith("Hex")
+                page.press(Keys.CONTROL, Keys.END, Keys.NULL, "20" if is_hex else " ")
+            page.activate("button", "Save")
             wait_version(page, version := version + 1)
             assert site.get(key.encode()) == (value + b" " * is_typed, version, 0), name
 
@@ -58,7 +60,8 @@ def test_any_bytes_survive_the_editors_and_the_key_box(site, page):
     rng = random.Random(SEED)
     values = [b64(random_value(rng)) for _ in range(2000)]
     page.open(site.console("keys/"))
-    changed = page.run("""Promise.all([import('/console/forms.js'), import('/console/bytes.js')]).then(([forms, bytes]) => {
+    changed = page.run("""(async () => {
+        const forms = await import('/console/forms.js'), bytes = await import('/console/bytes.js');
         const area = document.createElement('textarea'), input = document.createElement('input');
         return arguments[0].filter((base64) => {
           const value = atob(base64);
@@ -69,7 +72,7 @@ def test_any_bytes_survive_the_editors_and_the_key_box(site, page):
             return editor.parse(area.value) !== value;
           });
         });
-    })""", values)
+    })()""", values)
     assert changed == []
 
 

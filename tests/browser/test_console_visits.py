@@ -53,8 +53,8 @@ def test_returning_to_keys_shows_the_present_and_staying_shows_its_age(site, pag
     page.click("#views a", "Keys")
     page.shows("#row-kept\\/ .count", "2")
     assert "gone/" not in page.text("[role=tree]")
-    first = page.find(".tree .freshness", "Read ").text
-    page.wait_for("document.querySelector('.tree .freshness').innerText.split('\\n')[0] !== arguments[0]", first.split("\n")[0])
+    age = page.find(".tree .freshness time").text
+    page.wait_for("document.querySelector('.tree .freshness time').innerText !== arguments[0]", age)
 
 
 def test_an_expired_lease_disappears(site, page):
@@ -102,7 +102,8 @@ def test_a_watch_misses_nothing_or_says_so(new_site, page, compacts):
     site.put(b"live/3", b"")
     page.shows(".events .key", "live/3")
     notice = f"Events may be missing: compaction removed revision {missed} before the watch could resume."
-    assert page.texts(".note, .events .key") == ([notice, "live/3", "live/2"] if compacts else ["live/3", "live/2", "live/1"])
+    expected = [notice, "live/3", "live/2"] if compacts else ["live/3", "live/2", "live/1"]
+    assert page.texts(".note, .events .key") == expected
 
 
 def test_keys_are_readable_without_a_quorum_and_marked_as_such(new_site, page):

@@ -141,3 +141,15 @@ def test_standbys_and_the_inventory_require_the_root_role():
             for field in "lists_standbys", "lists_backups":
                 assert fetch(node.client_port, "/v3/holdfast/member/stats", "POST", json.dumps({field: True}),
                              {"Authorization": token})[0] == expected
+
+
+def test_only_root_learns_the_repository(tmp_path):
+    url = f"file://{tmp_path}"
+    with Cluster(1, [*FAST, "--bcrypt-cost=4", f"--backup-repository={url}"]) as cluster:
+        node = cluster.start().nodes[0]
+        for command in "user add root:secret", "user grant-role root root", "user add ann:secret", "auth enable":
+            holdfastctl(node.endpoint, *command.split())
+        for name, expected in ("root", url), ("ann", None):
+            token = post(node, "/v3/auth/authenticate", {"name": name, "password": "secret"})[1]["token"]
+            body = fetch(node.client_port, "/v3/holdfast/member/stats", "POST", "{}", {"Authorization": token})[2]
+            assert json.loads(body)["backup"].get("repository") == expected

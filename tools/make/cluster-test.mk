@@ -1,6 +1,6 @@
 ##@ Long tests of real clusters
 
-.PHONY: e2e-tools crash-loop disaster netns small test-upgrade test-kubernetes test-browser
+.PHONY: e2e-tools crash-loop disaster netns small test-upgrade test-kubernetes test-browser test-browser-smoke
 
 e2e-tools: have-e2e
 	+@$(BUILD) e2e-bin
@@ -33,6 +33,10 @@ test-kubernetes: have-test-kubernetes image ## the Helm chart and kubeadm, on re
 test-browser: have-test-browser ## the console and the example forum in headless Chromium: T=FILE
 	+@$(BUILD) e2e-bin
 	@$(PYTEST) tests/browser/$(T)
+
+test-browser-smoke: have-test-browser ## the part of those that .ci/run runs
+	+@$(BUILD) binaries
+	@$(PYTEST) -m smoke tests/browser
 
 # ---- jepsen/README.md ----
 

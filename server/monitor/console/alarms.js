@@ -1,6 +1,6 @@
 // alarms.js: the Alarms view, which shows the findings of `doctor`, each alert with its section of the runbook.
 
-import { cluster, onChange } from "./cluster.js";
+import { cluster, onChange, selfUrl } from "./cluster.js";
 import { sentence } from "./commands.js";
 import { freshness, h, show } from "./dom.js";
 import { headingOf, readRunbook, renderSection } from "./runbook.js";
@@ -37,6 +37,7 @@ export function open(root, path, visit) {
         checkTable("Warnings, and checks that could not be made", advice), checkTable("Passed", passed)),
       h("p", { class: "quiet" }, "To be alerted, load share/holdfast/observability/alerts.yaml into Prometheus."),
       h("section", null, h("h2", null, "Runbook"),
+        h("p", { class: "quiet" }, "Its commands use the operator's context. Without one, add ", h("code", null, `--endpoints=${selfUrl()}`), "."),
         [...runbook].map(([name, text]) => h("details", { class: "finding", "data-key": name },
           h("summary", null, headingOf(name)), h("div", { class: "runbook" }, renderSection(text))))));
   };

@@ -40,7 +40,7 @@ export function signIn(root, visit, hasExpired, done) {
       await visit.guard(logIn(name, password, AbortSignal.any([visit.signal, AbortSignal.timeout(15000)])));
       done();
     } catch (error) {
-      if (/authentication is not enabled$/.test(error.message)) done();
+      if (error.message.endsWith("authentication is not enabled")) done();
       else update({ isBusy: false, error: isUnavailable(error) ? `Signing in needs a quorum: ${describe(error)}.` : error.message });
     }
   };
