@@ -566,7 +566,7 @@ def test_a_member_cannot_inject_shell_commands(page):
         page.open(console(node))
         page.contains("main", "unix:///tmp/a;reboot")
         page.open(console(node, "backups"))
-        page.contains("pre", f"snapshot save --endpoints={node.client_url} backup.db")
+        page.contains("pre", f"snapshot save backup.db --endpoints={node.client_url}")
 
 
 def test_a_phone_shows_whole_words(node, page):

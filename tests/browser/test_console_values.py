@@ -9,7 +9,7 @@ from selenium.webdriver.common.keys import Keys
 from harness.http1 import b64
 
 SEED = 108
-TEXT = [*"a \t\n\r\\\"\x01\x7f\x85\xa0\xe9\u2028\u202e\u240d\ufeff\ufffd中😀",
+TEXT = [*"a \t\n\r\\\"\x01\x7f\x85\xa0\xe9\u2028\u202e\u21b5\ufeff\ufffd中😀",
         "\r\n", "\\x41", "e\u0301", "&amp;", "</textarea>"]
 BINARY = [b"\0", b"\xff", b"\x80", b"\xe4\xb8", b"\xed\xa0\x80", b"\xc0\x80"]
 

@@ -121,7 +121,7 @@ function archived(b, view, redraw) {
   const findings = [...cluster.problems, ...cluster.advice].filter(isAboutBackup);
   return [
     heading(findings[0]?.level ?? "good", b.failureAge > 0 ? "The backup has failed verification"
-      : b.restorable ? `Latest restore point: ${timestamp(b.restorable)}` : "No restore point yet"),
+      : b.restorable ? ["Latest restore point: ", h("time", null, timestamp(b.restorable))] : "No restore point yet"),
     h("div", { class: "content" }, findings.map(findingNote), b.error && note(`Repository error: ${b.error}. Retrying.`),
       h("dl", { class: "facts" },
         fact("Archive lag", span(b.behind / 1000)),

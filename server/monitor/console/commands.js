@@ -25,8 +25,9 @@ function repositoryFlags() {
 export function ctl(words, ...operands) {
   const endpoints = cluster.isStale && otherUrls().length > 0 ? otherUrls() : [selfUrl()];
   const flags = [`--endpoints=${endpoints.join(",")}`, ...hasToken() ? [`--user=${userName()}`] : [],
-    ...["backup", "restore"].includes(words[0]) ? repositoryFlags() : []];
-  return ["holdfastctl", ...[...words, ...flags.map(fromText), ...operands.some((o) => o.startsWith("-")) ? ["--"] : [], ...operands].map(quote)];
+    ...["backup", "restore"].includes(words[0]) ? repositoryFlags() : []].map(fromText);
+  const rest = operands.some((operand) => operand.startsWith("-")) ? [...flags, "--", ...operands] : [...operands, ...flags];
+  return ["holdfastctl", ...words, ...rest].map(quote);
 }
 
 // Each word is an element, because browsers would otherwise also wrap a command after a hyphen.

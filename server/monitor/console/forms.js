@@ -57,7 +57,7 @@ export function formatsOf(value) {
 
 // ---- editing ----
 
-const CR_SYMBOL = "\u240d";
+const CR_SYMBOL = "\u21b5"; // unlike U+240D, it is in the common fonts
 
 function parseHex(text) {
   const digits = text.replace(/\s/g, "");
@@ -65,16 +65,16 @@ function parseHex(text) {
   return digits.replace(/../g, byteOf);
 }
 
-function jsonDoubt(text) {
+function jsonDoubt(value) {
   try {
-    JSON.parse(text.replaceAll(CR_SYMBOL, "\r"));
+    JSON.parse(toText(value));
     return "";
   } catch (error) {
     return `This is not valid JSON: ${error.message}.`;
   }
 }
 
-// Returns { format, text, parse, hint, doubt }. parse(text) returns the bytes or throws, and doubt(text) says why
+// Returns { format, text, parse, hint, doubt }. parse(text) returns the bytes or throws, and doubt(bytes) says why
 // the user may not want to save them. JSON is edited as it is stored. A text area turns every CR into LF, so a
 // symbol stands in for it.
 export function editorOf(value, format) {

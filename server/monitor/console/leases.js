@@ -55,7 +55,7 @@ function lockTable({ locks, lockCount, count }) {
       h("thead", null, headRow(["Name", "Held by lease", "Value"], ["Waiting"])),
       h("tbody", null, locks.map((l) => h("tr", { "data-key": l.prefix },
         h("th", { scope: "row", class: "key" }, h("a", { href: `#/keys/${toPath(l.holder)}` }, readable(l.prefix.slice(0, -1)))),
-        h("td", { class: "key" }, leaseName(l.lease ?? 0)), h("td", { class: "preview" }, summary(l.holder, l.value, 100)),
+        h("td", { class: "key id" }, leaseName(l.lease ?? 0)), h("td", { class: "preview" }, summary(l.holder, l.value, 100)),
         h("td", { class: "number" }, number(l.waiting)))))));
 }
 

@@ -9,6 +9,8 @@ import { readRunbook, renderSection } from "./runbook.js";
 
 const PERIOD_MS = 2000;
 
+const SECTIONS = { HoldfastQuorumLost: "If quorum is lost", "Emergency access": "Without signing in" }; // of the runbook
+
 // One member cannot tell whether the others have a quorum without it.
 const NO_QUORUM = {
   title: "Unavailable: quorum is lost, or this member is cut off",
@@ -49,7 +51,7 @@ export function signIn(root, visit, hasExpired, done) {
     show(root,
       h("section", { class: "headline", role: "status", hidden: !trouble }, trouble && [
         h("h1", { class: "bad" }, trouble.title), h("p", null, trouble.text),
-        h("div", { class: "runbook" }, trouble.sections.map((name) => renderSection(runbook.get(name))))]),
+        h("div", { class: "runbook" }, trouble.sections.map((name) => [h("h2", null, SECTIONS[name]), renderSection(runbook.get(name))]))]),
       h("dialog", { open: true, "aria-labelledby": "login-title" }, // not modal, so Escape does not close it
         h("form", { onsubmit: submit },
           h("h2", { id: "login-title" }, "Sign in"),

@@ -26,8 +26,8 @@ function headline() {
 
 function roleOf(m) {
   if (cluster.isStandby) return "standby";
-  if (m.id === cluster.leader) return "leader";
-  return m.votes ? (m.verdict.level === "good" ? "follower" : "voter") : m.autoPromote ? "learner, to be promoted" : "learner";
+  if (m.id === cluster.leader && !cluster.isStale) return "leader";
+  return m.votes ? (m.verdict.level === "good" && !cluster.isStale ? "follower" : "voter") : m.autoPromote ? "learner, to be promoted" : "learner";
 }
 
 function storeOf(m) {
@@ -50,7 +50,7 @@ function memberRow(m) {
     h("td", { "data-label": "Address", class: "address", title: m.peerUrl && `Peer URL: ${m.peerUrl}` }, m.url || m.peerUrl),
     h("td", { "data-label": "Version" }, m.now?.version ?? "–"),
     !cluster.isRestricted && h("td", { "data-label": "Zone" }, m.zone || "–"),
-    h("td", { "data-label": "Role", class: m.id === cluster.leader ? "leads" : "" }, h("span", null, roleOf(m))),
+    h("td", { "data-label": "Role", class: roleOf(m) === "leader" ? "leads" : "" }, h("span", null, roleOf(m))),
     h("td", { "data-label": "State" }, h("span", { class: `state ${level}` }, state)),
     cell("Requests/s", recent ? number(recent.requests) : "–"),
     cell("Latency p99", recent?.p99 ? duration(recent.p99) : "–"),

@@ -95,17 +95,16 @@ class Pane {
   async save(event) {
     event.preventDefault();
     const { draft } = this;
-    const text = event.target.elements.text.value;
     let value;
     try {
-      value = draft.parse(text);
+      value = draft.parse(event.target.elements.text.value);
     } catch (error) {
       this.update({ note: error.message });
       return;
     }
-    const doubt = text !== draft.doubted && draft.doubt?.(text);
+    const doubt = value !== draft.doubted && draft.doubt?.(value);
     if (doubt) {
-      draft.doubted = text;
+      draft.doubted = value;
       this.update({ note: `${doubt} Save again to store it anyway.` });
       return;
     }
@@ -227,6 +226,7 @@ class Pane {
 
   historyTable() {
     const { versions, end } = this.history;
+    const hasDeletions = versions.some((kv) => kv.deletedAt);
     const pick = (name, label, i, change) => h("td", null, h("input", {
       type: "radio", name, checked: this[name] === i, "aria-label": `${label} revision ${versions[i].revision}`,
       onchange: () => this.update({ ...change, note: "" }),
@@ -234,10 +234,10 @@ class Pane {
     return h("section", null,
       h("h3", null, "History"),
       versions.length > 1 && h("table", null,
-        h("thead", null, headRow(["Show", "Compare with"], ["Revision", "Version", "Size", "Deleted at"])),
+        h("thead", null, headRow(["Show", "Compare with"], ["Revision", "Version", "Size", ...hasDeletions ? ["Deleted"] : []])),
         h("tbody", null, versions.map((kv, i) => h("tr", { "data-key": kv.revision },
           pick("to", "Show", i, { to: i, from: i }), pick("from", "Compare with", i, { from: i }),
-          [number(kv.revision), number(kv.version), bytes(kv.value.length), kv.deletedAt ? number(kv.deletedAt) : "–"]
+          [number(kv.revision), number(kv.version), bytes(kv.value.length), ...hasDeletions ? [kv.deletedAt ? number(kv.deletedAt) : "–"] : []]
             .map((text) => h("td", { class: "number" }, text)))))),
       h("p", { class: "actions quiet" }, `${plural(versions.length, "version")}${end && `; ${end}`}.`,
         !end && (this.isReading ? "Loading…" : button("Older versions", () => this.readOlder()))));
