@@ -47,7 +47,6 @@ nav:
       - Rotate the CA or the backup keys: docs/how-to/rotate-the-ca-and-keys.md
       - Recover the operator's directory: docs/how-to/recover-the-operators-directory.md
       - Issue JWTs: docs/how-to/issue-jwts.md
-      - Open the console over mTLS: docs/how-to/open-the-console-over-mtls.md
       - Operations: docs/operations.md
       - Add or remove a member: docs/how-to/change-the-members.md
       - Replace a member: docs/how-to/replace-a-member.md

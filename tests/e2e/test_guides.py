@@ -99,7 +99,8 @@ def test_membership(prod):
 
 def test_credentials(prod):
     prod.follow("add-an-application")
-    prod.follow("open-the-console-over-mtls")
+    for step in steps_of("monitoring.md"):
+        prod.take(step)
     prod.follow("renew-certificates")
     prod.follow("revoke-a-certificate")
     prod.follow("rotate-the-ca-and-keys")
