@@ -90,7 +90,8 @@ static enum ctl_exit certs_run(struct ctl *ctl)
 {
     bool is_created = false;
     struct error detail = {
-        "expected a directory, followed by NAME=HOST,HOST for each member and NAME for each client"
+        .message = "expected a directory, followed by NAME=HOST,HOST for each member and NAME for "
+                   "each client"
     };
     size_t count = ctl->args.argument_count;
     const char *dir = count > 0 ? ctl_argument(ctl, 0) : "";
