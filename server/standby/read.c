@@ -123,20 +123,32 @@ static void copy_request(struct standby *s, const char *why)
     }
 }
 
-/* A member may still have the missing entries, so all of them are tried first. */
-static void on_log_missing(struct standby *s)
-{
-    standby_fail(s, s->job.error.message);
-    if (s->config->member_count == 0 || !standby_may_follow_members(s) || standby_is_fenced(s) ||
-        error_is_set(&s->log_receiver.last_error))
-        copy_request(s, "the archive no longer has the log that this standby needs; restarting "
-                        "with a new copy");
-}
-
 static bool leads_to(const struct standby *s, enum lineage_order order)
 {
     const struct lineage target = timeline_lineage(&s->cursor.target);
     return lineage_compare(&target, node_lineage(s->config->node)) == order;
+}
+
+/* Reports job.error, which only a new copy resolves. No log leads a standby across a restore, but
+ * another restore can replay it, so the operator must not give that archive up. */
+static void gap_fail(struct standby *s)
+{
+    if (s->cursor.target.reason == EPOCH_RESTORE && leads_to(s, LINEAGE_LATER))
+        error_append(&s->job.error,
+                     ". The cluster was restored, and a standby follows it only from a later base "
+                     "backup. If it was lost before it had one, run `holdfastctl restore` again: a "
+                     "promotion would lose the writes that it has archived");
+    standby_fail(s, s->job.error.message);
+}
+
+/* A member may still have the missing entries, so all of them are tried first. */
+static void on_log_missing(struct standby *s)
+{
+    gap_fail(s);
+    if (s->config->member_count == 0 || !standby_may_follow_members(s) || standby_is_fenced(s) ||
+        error_is_set(&s->log_receiver.last_error))
+        copy_request(s, "the archive no longer has the log that this standby needs; restarting "
+                        "with a new copy");
 }
 
 /* Only a later epoch overrules the members. If the standby has followed the old cluster past the
@@ -169,8 +181,9 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
     }
     s->scanned_ms = now_ms;
     s->epoch_min = UINT64_MAX; /* no member can continue this log */
-    standby_fail(s, "its log has diverged from the current timeline, and it needs a newer base "
-                    "backup");
+    error_set(&s->job.error,
+              "its log has diverged from the current timeline, and it needs a newer base backup");
+    gap_fail(s);
     copy_request(
         s, "this standby has changes that the cluster does not have; restarting with a new copy");
 }

@@ -150,10 +150,54 @@ static void test_restores_without_base(struct scenario_run *s)
     world_close(w);
 }
 
+/* The standby is at or before the fork, or it has writes that the restore has undone. */
+static void standby_after_restore(struct scenario_run *s, bool is_undone)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1, 1 } });
+    struct world_host *member = &w->hosts[0], *standby = &w->hosts[1];
+    const struct oracle *o = &w->oracle;
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    const struct recovery_target earlier = { .kind = RECOVERY_TARGET_REVISION,
+                                             .revision = o->writes[o->primary->last].revision };
+    restorable_stall_bases(w, FOREVER_MS);
+    world_advance(w, ORACLE_ARCHIVED_US / 1000);
+    site_stop(w, 0);
+    scenario_expect(s, archive_restore(w, 0, is_undone ? earlier : latest), "the restore failed");
+    world_start(member, (struct world_flags){ .follows = false });
+    const struct oracle_cluster *restored = await_checked(w, o->primary, "restore");
+    site_stop(w, 0);
+    world_advance(w, TAKEOVER_MS / 3);
+    const struct timeline_record current = archive_current(w);
+    const struct promote_flags flags = { .confirms = true, .instead_of = current.writer };
+    struct tool_result r = command_promote(standby, flags, WORLD_PATIENCE_MS);
+    scenario_expect(s, r.code != 0 && strstr(r.output, "run `holdfastctl restore` again"), "%s",
+                    r.output);
+    scenario_expect(s, archive_restore(w, 0, latest), "the second restore failed");
+    world_start(member, (struct world_flags){ .follows = false });
+    await_checked(w, restored, "second restore");
+    restorable_stall_bases(w, 0);
+    recovery_finish(w);
+    world_close(w);
+}
+
+static void test_standby_after_restore(struct scenario_run *s)
+{
+    standby_after_restore(s, false);
+}
+
+static void test_standby_after_rollback(struct scenario_run *s)
+{
+    standby_after_restore(s, true);
+}
+
 const struct scenario scenarios_of_forks[] = {
     { "forks-without-base", "a restore crosses timelines that have no base backup",
       test_forks_without_base, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "restores-without-base", "so does an automatic one, which waits for the heartbeat only once",
       test_restores_without_base, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "standby-after-restore", "a standby that cannot cross a restore says how to keep its writes",
+      test_standby_after_restore, .nodes = 2, .backup = ARCHIVE_ONLY },
+    { "standby-after-rollback", "so does one that has writes which the restore has undone",
+      test_standby_after_rollback, .nodes = 2, .backup = ARCHIVE_ONLY },
     {},
 };
