@@ -5,10 +5,13 @@ import { sentence } from "./commands.js";
 import { freshness, h, show } from "./dom.js";
 import { headingOf, readRunbook, renderSection } from "./runbook.js";
 
+// It has the names of keys and users, in which a backtick must not begin a command.
+const detail = (f) => f.detail && h("p", { class: "address" }, f.detail);
+
 function problem(f, isOpen, runbook) {
   return h("details", { class: `finding ${f.level}`, open: isOpen, "data-key": f.subject },
     h("summary", null, sentence(f.text)),
-    h("div", { class: "runbook" }, h("p", null, sentence(f.fix ?? "")),
+    h("div", { class: "runbook" }, detail(f), h("p", null, sentence(f.fix ?? "")),
       runbook.has(f.subject) && [renderSection(runbook.get(f.subject)), h("p", { class: "quiet" }, `docs/runbook.md, ${f.subject}`)]));
 }
 
@@ -16,7 +19,7 @@ function checkTable(title, findings) {
   return findings.length > 0 && h("section", null, h("h2", null, title),
     h("table", { class: "checks" }, h("tbody", null, findings.map((f) => h("tr", null,
       h("th", { scope: "row" }, h("span", { class: `dot ${f.level}`, title: f.status }, f.subject)),
-      h("td", null, h("p", null, sentence(f.text)), f.fix && h("p", { class: "quiet" }, sentence(f.fix))))))));
+      h("td", null, h("p", null, sentence(f.text)), detail(f), f.fix && h("p", { class: "quiet" }, sentence(f.fix))))))));
 }
 
 function heading() {

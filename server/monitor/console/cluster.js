@@ -168,7 +168,8 @@ async function refreshStats(visit, member) {
 
 const LEVELS = { ok: "good", warning: "warn", unknown: "quiet", failed: "bad" };
 
-const readVerdict = (v) => ({ status: v.status, level: LEVELS[v.status], subject: v.subject ?? "", text: v.text ?? "", fix: v.fix });
+const readVerdict = (v) => ({ status: v.status, level: LEVELS[v.status], subject: v.subject ?? "", text: v.text ?? "", fix: v.fix,
+  detail: v.detail });
 
 function updateMember(verdict, state) {
   const old = memberOf(verdict.id);

@@ -41,7 +41,7 @@ export const inlineCommand = (words) => h("code", { class: "command" }, spans(wo
 export function sentence(text) {
   return text.replace(/ \(runbook: [^)]*\)/, "").split("`").map((part, i) => {
     if (i % 2 === 0) return part;
-    const isForUs = /^holdfastctl (backup|survive|top|undo|witness)\b/.test(part);
+    const isForUs = /^holdfastctl (backup|du|survive|top|undo|witness)\b/.test(part);
     return isForUs ? inlineCommand(ctl(part.split(" ").slice(1))) : h("code", null, part);
   });
 }

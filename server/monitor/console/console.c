@@ -78,6 +78,9 @@ static const uint8_t runbook_js[] = {
 static const uint8_t strips_js[] = {
 #embed "server/monitor/console/strips.js"
 };
+static const uint8_t usage_js[] = {
+#embed "server/monitor/console/usage.js"
+};
 static const uint8_t users_js[] = {
 #embed "server/monitor/console/users.js"
 };
@@ -137,6 +140,7 @@ static const struct console_file {
     { "/console/recovery.js", js_type, recovery_js, sizeof recovery_js },
     { "/console/runbook.js", js_type, runbook_js, sizeof runbook_js },
     { "/console/strips.js", js_type, strips_js, sizeof strips_js },
+    { "/console/usage.js", js_type, usage_js, sizeof usage_js },
     { "/console/users.js", js_type, users_js, sizeof users_js },
     { "/console/value.js", js_type, value_js, sizeof value_js },
     { "/console/visit.js", js_type, visit_js, sizeof visit_js },

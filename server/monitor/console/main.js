@@ -11,10 +11,11 @@ import * as changes from "./incidents.js";
 import * as keys from "./keys.js";
 import * as leases from "./leases.js";
 import * as overview from "./overview.js";
+import * as usage from "./usage.js";
 import * as users from "./users.js";
 import * as watch from "./watch.js";
 
-const VIEWS = new Map(Object.entries({ "": overview, keys, watch, leases, users, backups, changes, alarms }));
+const VIEWS = new Map(Object.entries({ "": overview, keys, watch, leases, usage, users, backups, changes, alarms }));
 const byId = (id) => document.getElementById(id);
 
 let session; // the Visit of the current user, and the parent of all others; undefined while nobody is signed in
