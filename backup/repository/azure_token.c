@@ -10,12 +10,13 @@
 enum { URL_BYTES = 1024 };
 
 /* The portal shows a SAS alone, after a question mark, or as part of a URL. */
-static bool sas_extract(struct token *token, const char *source, struct error *error)
+static bool sas_extract(const char *text, const char *source, struct credentials *c,
+                        struct error *error)
 {
-    const char *mark = strchr(token->text, '?');
-    if (mark != NULL)
-        memmove(token->text, mark + 1, strlen(mark));
-    return (strstr(token->text, "sig=") != NULL && strpbrk(token->text, " \t\r\n\";#") == NULL) ||
+    const char *mark = strchr(text, '?');
+    snprintf(c->token, sizeof c->token, "%s", mark != NULL ? mark + 1 : text);
+    c->is_sas = true;
+    return (strstr(c->token, "sig=") != NULL && strpbrk(c->token, " \t\r\n\";#") == NULL) ||
            error_set(error,
                      "%s is not a shared access signature (sv=...&sig=...); create one with `az "
                      "storage container generate-sas --output tsv`",
@@ -34,7 +35,7 @@ static struct buffer url_begin(char url[URL_BYTES], const char *variable, const 
 }
 
 static bool workload_identity_fetch(const struct token_client *client, const char *path,
-                                    struct token *ret_header, struct error *error)
+                                    struct credentials *ret_credentials, struct error *error)
 {
     const char *id = token_getenv("AZURE_CLIENT_ID"), *tenant = token_getenv("AZURE_TENANT_ID");
     char url[URL_BYTES];
@@ -55,12 +56,12 @@ static bool workload_identity_fetch(const struct token_client *client, const cha
                   "urn:ietf:params:oauth:client-assertion-type:jwt-bearer");
     if (!url_query_add(&fields, "client_assertion", assertion.text))
         return error_set(error, "the token in %s is too long", path);
-    const struct token_request request = { .method = "POST", .url = url, .form = form.text };
-    return token_fetch_bearer(client, &request, ret_header, error);
+    const struct token_request request = { .method = "POST", .url = url, .body = form.text };
+    return token_fetch_bearer(client, &request, ret_credentials, error);
 }
 
-static bool managed_identity_fetch(const struct token_client *client, struct token *ret_header,
-                                   struct error *error)
+static bool managed_identity_fetch(const struct token_client *client,
+                                   struct credentials *ret_credentials, struct error *error)
 {
     char url[URL_BYTES];
     struct buffer text =
@@ -68,24 +69,27 @@ static bool managed_identity_fetch(const struct token_client *client, struct tok
     buffer_add_text(&text, "metadata/identity/oauth2/token?api-version=2018-02-01");
     url_query_add(&text, "resource", RESOURCE);
     url_query_add_if_set(&text, "client_id", token_getenv("AZURE_CLIENT_ID"));
-    const struct token_request request = { .method = "GET", .url = url, .header = "Metadata:true" };
-    return token_fetch_bearer(client, &request, ret_header, error) ||
-           error_append(error, "; give this machine or pod an identity, or add credentials=FILE to "
+    const struct token_request request = { TOKEN_METADATA, "GET", url,
+                                           .headers = { "Metadata:true" } };
+    return token_fetch_bearer(client, &request, ret_credentials, error) ||
+           token_advise(error, "give this machine or pod an identity, or add credentials=FILE to "
                                "the URL (a shared access signature)");
 }
 
-bool azure_token_find(const struct token_client *client, const char *file, struct token *ret_token,
-                      bool *ret_is_sas, struct error *error)
+bool azure_token_fetch(const struct identity_source *source, const struct token_client *client,
+                       struct credentials *ret_credentials, struct error *error)
 {
-    const char *sas = token_getenv(SAS_VARIABLE);
+    const char *file = source->options[IDENTITY_FILE], *sas = token_getenv(SAS_VARIABLE);
     const char *path = token_getenv("AZURE_FEDERATED_TOKEN_FILE");
-    *ret_is_sas = file != NULL || sas != NULL;
-    if (file != NULL)
-        return token_file_read(file, ret_token, error) && sas_extract(ret_token, file, error);
-    if (sas != NULL) {
-        snprintf(ret_token->text, sizeof ret_token->text, "%s", sas);
-        return sas_extract(ret_token, SAS_VARIABLE, error);
+    if (file != NULL) {
+        struct token text;
+        bool ok = token_file_read(file, &text, error) &&
+                  sas_extract(text.text, file, ret_credentials, error);
+        explicit_bzero(&text, sizeof text);
+        return ok;
     }
-    return path != NULL ? workload_identity_fetch(client, path, ret_token, error)
-                        : managed_identity_fetch(client, ret_token, error);
+    if (sas != NULL)
+        return sas_extract(sas, SAS_VARIABLE, ret_credentials, error);
+    return path != NULL ? workload_identity_fetch(client, path, ret_credentials, error)
+                        : managed_identity_fetch(client, ret_credentials, error);
 }

@@ -10,10 +10,10 @@
 #ifndef BACKUP_REPOSITORY_AZURE_TOKEN_H
 #define BACKUP_REPOSITORY_AZURE_TOKEN_H
 
-#include "backup/repository/token.h"
+#include "backup/repository/identity.h"
 
-/* Returns a SAS, which is part of a query, or else the Authorization header. `file` may be NULL. */
-bool azure_token_find(const struct token_client *client, const char *file, struct token *ret_token,
-                      bool *ret_is_sas, struct error *error) MUST_USE;
+/* For struct identity_source. */
+bool azure_token_fetch(const struct identity_source *source, const struct token_client *client,
+                       struct credentials *ret_credentials, struct error *error) MUST_USE;
 
 #endif

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "backup/repository/curl.h"
+#include "backup/repository/url.h"
 
 /* ---- the URL: BUCKET/PREFIX?NAME=VALUE&… ---- */
 
@@ -67,7 +68,7 @@ static bool prefix_set(struct bucket *b, const char *prefix)
     return true;
 }
 
-static bool url_parse(struct bucket *b, const char *location, struct error *error)
+static bool location_parse(struct bucket *b, const char *location, struct error *error)
 {
     if (strlen(location) >= sizeof b->words)
         return bucket_url_fail(b, error, "overlong text", location);
@@ -90,21 +91,15 @@ static bool url_parse(struct bucket *b, const char *location, struct error *erro
 
 bool bucket_endpoint_set(struct bucket *b, const char *endpoint, struct error *error)
 {
-    b->is_secure = text_has_prefix(endpoint, "https://");
-    if (!b->is_secure && !text_has_prefix(endpoint, "http://"))
-        return bucket_url_fail(b, error, "missing http:// or https:// in endpoint", endpoint);
-    const char *host = strstr(endpoint, "://") + 3;
-    size_t host_bytes = strcspn(host, "/"), end = strlen(host);
-    while (end > host_bytes && host[end - 1] == '/')
-        end--;
-    if (host_bytes == 0 || end >= sizeof b->host)
-        return bucket_url_fail(b, error, "invalid endpoint", endpoint);
-    snprintf(b->host, sizeof b->host, "%.*s", (int)host_bytes, host);
-    /* A proxy may drop the default port from the Host header, which would break a signature. */
-    char *port = strrchr(b->host, ':');
-    if (port != NULL && strcmp(port, b->is_secure ? ":443" : ":80") == 0)
-        *port = '\0';
-    snprintf(b->root, sizeof b->root, "%.*s", (int)(end - host_bytes), host + host_bytes);
+    struct url url;
+    if (!url_parse(endpoint, &url) || url.has_extras || url.path[0] == '\0')
+        return bucket_url_fail(b, error, "endpoint is not http://HOST or https://HOST:", endpoint);
+    int root_bytes = (int)strlen(url.path);
+    while (root_bytes > 0 && url.path[root_bytes - 1] == '/')
+        root_bytes--;
+    b->is_secure = url.is_secure;
+    snprintf(b->host, sizeof b->host, "%s", url.host);
+    snprintf(b->root, sizeof b->root, "%.*s", root_bytes, url.path);
     return true;
 }
 
@@ -112,12 +107,10 @@ bool bucket_endpoint_set(struct bucket *b, const char *endpoint, struct error *e
 
 bool bucket_exchange_open(struct bucket *b, struct error *error)
 {
-    b->tokens = (struct token_client){ .is_cancelled = &b->base.is_cancelled,
-                                       .ca_file = bucket_option(b, "ca") };
     struct exchange *exchange =
         exchange_open(&(struct exchange_options){ .is_cancelled = &b->base.is_cancelled,
                                                   .progress = &b->base.progress,
-                                                  .ca_file = b->tokens.ca_file });
+                                                  .ca_file = bucket_option(b, "ca") });
     if (exchange == NULL)
         return error_set(error, "out of memory");
     exchange_close(b->exchange);
@@ -131,7 +124,7 @@ static enum repository_err bucket_init(struct bucket *b, const char *location, s
         return FAIL(error, REPOSITORY_E_IO,
                     "object storage requires libcurl: install the libcurl4 package");
     if (!bucket_option_set(b, "ca", token_getenv(b->service->ca_variable), error) ||
-        !url_parse(b, location, error) || !b->service->open(b, error))
+        !location_parse(b, location, error) || !b->service->open(b, error))
         return REPOSITORY_E_URL;
     return bucket_exchange_open(b, error) ? REPOSITORY_OK : REPOSITORY_E_NOMEM;
 }
@@ -144,6 +137,7 @@ enum repository_err bucket_open(const struct bucket_service *service,
     if (b == NULL)
         return FAIL(error, REPOSITORY_E_NOMEM, "out of memory");
     b->service = service;
+    b->base.host = b->host;
     enum repository_err err = bucket_init(b, location, error);
     if (err == REPOSITORY_OK)
         *ret_repository = &b->base;
@@ -156,6 +150,7 @@ void bucket_close(struct repository *repository)
 {
     struct bucket *b = (struct bucket *)repository;
     exchange_close(b->exchange);
+    identity_close(b->identity);
     explicit_bzero(b, b->service->struct_bytes); /* it holds credentials */
     free(b);
 }

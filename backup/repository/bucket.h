@@ -1,22 +1,23 @@
 /* bucket.h: what the repositories on S3, Google Cloud Storage and Azure Blob Storage have in
  * common.
  *
- * This layer parses the URL, retries requests, reloads credentials, pages through listings and
- * splits large objects into parts. A `struct bucket_service` supplies the service's dialect: how it
- * addresses and authorizes a request, words an error, lists, and assembles an object.
+ * This layer parses the URL, retries requests, replaces rejected credentials and pages through
+ * listings. A `struct bucket_service` supplies the service's dialect: how it addresses and
+ * authorizes a request, words an error, lists, and stores an object. Every object takes one
+ * request, which all three services allow for up to 5 GB.
  *
  * Owner:    as in repository.h. A service's own struct starts with `struct bucket`.
  * Thread:   one at a time. A call blocks for up to 20 s plus its last attempt (exchange.h).
- * Bounds:   the caller's buffer, a page of a listing, and BUCKET_PART_BYTES per put.
+ * Bounds:   the caller's buffer, and a page of a listing.
  * Errors:   bucket_call and bucket_stat leave the reason in `why`, so that their caller can still
  *           decide that it is no failure. bucket_fail makes it the repository's error. */
 #ifndef BACKUP_REPOSITORY_BUCKET_H
 #define BACKUP_REPOSITORY_BUCKET_H
 
 #include "backup/repository/exchange.h"
+#include "backup/repository/identity.h"
 #include "backup/repository/kind.h"
 #include "backup/repository/portable.h"
-#include "backup/repository/token.h"
 #include "base/buffer.h"
 
 enum {
@@ -26,7 +27,6 @@ enum {
     BUCKET_PUT_ID_BYTES = 33,
     BUCKET_OPTIONS_MAX = 12,
     BUCKET_HEADERS_MAX = 16,
-    BUCKET_PART_BYTES = 8 << 20,
 };
 
 struct bucket_service;
@@ -40,11 +40,11 @@ struct bucket {
     bool is_secure;
     char host[BUCKET_URL_BYTES_MAX]; /* with the port, as in the Host header */
     char root[BUCKET_URL_BYTES_MAX]; /* the endpoint's path, without a trailing slash */
-    struct token_client tokens;
     struct exchange *exchange; /* has the headers of the last response */
     struct error why;
-    bool has_credentials; /* they have been loaded at least once */
+    struct credentials credentials; /* of the current request */
     /* Internal. */
+    struct identity *identity; /* NULL until the first request */
     char location[BUCKET_URL_BYTES_MAX];
     char words[BUCKET_URL_BYTES_MAX]; /* `location`, split up */
     const char *options[BUCKET_OPTIONS_MAX];
@@ -62,9 +62,14 @@ struct bucket_call {
     bool if_absent;               /* only if no object has this key */
     const atomic_bool *may_retry; /* NULL: always */
     struct exchange_hold *hold;   /* NULL: none */
+    bool has_wrong_digest;        /* S3 then checks the permission, but stores nothing */
     struct slice body;
     uint8_t *to; /* receives the response body */
     size_t capacity;
+    /* Interprets the body of a successful response, since a service can still fail after it has
+     * sent status 200. REPOSITORY_E_UNAVAILABLE repeats the request. Sets `why`. NULL: none. */
+    enum repository_err (*read)(struct bucket *b, struct slice body, void *owner);
+    void *owner;
 };
 
 struct bucket_response {
@@ -73,8 +78,8 @@ struct bucket_response {
     bool is_uncertain; /* an earlier attempt may also have taken effect */
 };
 
-/* Retries while the service is unreachable or busy, and once more if it denies the request and the
- * credentials have changed. */
+/* Retries while the service or its token service is unreachable or busy, and once more if it denies
+ * the request and the credentials have changed. */
 enum repository_err bucket_call(struct bucket *b, const struct bucket_call *call,
                                 struct bucket_response *ret_response) MUST_USE;
 
@@ -106,6 +111,13 @@ enum repository_err bucket_refusal(struct bucket *b, enum repository_err err, lo
 /* Sets `why` for a response that is incomplete, or not one that the service gives. Such a response
  * may come from a proxy, and says nothing about the bucket. */
 enum repository_err bucket_malformed(struct bucket *b);
+
+/* Likewise for a response with status 200 that breaks off, or holds an error. */
+enum repository_err bucket_broken_off(struct bucket *b);
+
+/* Checks that the XML is a whole document with this root element, and sets `why` otherwise. */
+struct xml;
+enum repository_err bucket_xml_check(struct bucket *b, const struct xml *xml, const char *root);
 
 /* ---- the URL and reads (bucket.c) ---- */
 
@@ -167,6 +179,9 @@ struct bucket_listing {
 /* For a service's `page_read`: passes on an object's key, or a directory's with its slash. */
 void bucket_listing_add(struct bucket_listing *listing, const char *key, uint64_t bytes);
 
+/* Likewise: sets `next`. Returns false if the token is too long. */
+bool bucket_listing_continue(struct bucket_listing *listing, const char *token) MUST_USE;
+
 /* ---- puts (bucket_put.c) ---- */
 
 struct bucket_put {
@@ -174,18 +189,12 @@ struct bucket_put {
     struct bucket *bucket;
     struct bucket_key key;
     char id[BUCKET_PUT_ID_BYTES];
-    struct buffer part; /* the bytes that have not been sent yet */
-    int part_count;     /* that have been sent */
+    struct slice body;
     struct exchange_hold *hold;
-    bool is_committed;
-    /* For the service. */
-    char upload_id[BUCKET_QUERY_BYTES_MAX / 4]; /* "": there is nothing to abort */
-    struct buffer part_list;
 };
 
-/* Sends the request that makes the object appear, after filling in its key and condition. */
-enum repository_err bucket_put_create(struct bucket_put *put, struct bucket_call call,
-                                      struct bucket_response *ret_response) MUST_USE;
+/* Sends the request that stores the object, after filling in its key, ID and condition. */
+enum repository_err bucket_put_create(struct bucket_put *put, struct bucket_call call) MUST_USE;
 
 /* ---- a service ---- */
 
@@ -194,7 +203,6 @@ struct bucket_service {
     const char *options[BUCKET_OPTIONS_MAX]; /* the names that the URL may have */
     const char *syntax;                      /* of the URL, for error messages */
     const char *ca_variable;                 /* the default of `ca`, which each service has */
-    int parts_max;
     bool has_bare_404; /* for a download, so that only `stat` can show that an object is absent */
     /* For the warnings of portable.h. */
     const char *identity;                 /* what a machine needs if the URL has no credentials */
@@ -203,8 +211,9 @@ struct bucket_service {
 
     /* Validates the options, and sets the endpoint. Sends no request to the bucket. */
     bool (*open)(struct bucket *b, struct error *error);
-    /* Keeps the old credentials if it fails. */
-    bool (*credentials_load)(struct bucket *b, bool *ret_are_new, struct error *error);
+    /* Describes where the credentials come from, except for the CA and the clock. Precedes the
+     * first request. */
+    bool (*identify)(struct bucket *b, struct identity_source *source, struct error *error);
     /* Sets the credentials and their source. NULL: the whole file, or one of the variables. */
     bool (*credentials_export)(struct bucket *b, struct portable *portable, struct error *error);
     /* Sets `why` if it fails. */
@@ -220,11 +229,7 @@ struct bucket_service {
     /* Sets listing->next, which is "" on entry. Adds nothing from a page that is incomplete. */
     enum repository_err (*page_read)(struct bucket *b, struct slice body,
                                      struct bucket_listing *listing);
-    /* Each sends put->part: as the whole object, as a part, or as the last of several. */
-    enum repository_err (*put_whole)(struct bucket_put *put);
-    enum repository_err (*put_part)(struct bucket_put *put);
-    enum repository_err (*put_last)(struct bucket_put *put);
-    void (*put_abort)(struct bucket_put *put); /* only if it has an upload_id */
+    enum repository_err (*put)(struct bucket_put *put);
 };
 
 /* ---- the operations of kind.h ---- */
@@ -259,6 +264,6 @@ enum repository_err bucket_lock_unknown(struct repository *repository, uint32_t 
     .put_commit = bucket_put_commit, .put_free = bucket_put_free,                        \
     .put_overlapping = bucket_put_overlapping, .put_together = bucket_put_together,      \
     .get = bucket_get, .stored_ms = bucket_stored_ms, .list = bucket_list,               \
-    .list_dirs = bucket_list_dirs
+    .list_dirs = bucket_list_dirs, .pause = repository_sleep
 
 #endif

@@ -4,6 +4,8 @@
 #include <sys/random.h>
 
 #include "backup/repository/bucket.h"
+#include "backup/repository/xml.h"
+#include "base/base64.h"
 #include "base/clock.h"
 
 enum {
@@ -29,8 +31,9 @@ struct bucket_md5 bucket_md5(struct slice body)
 {
     uint8_t hash[16];
     struct bucket_md5 md5 = { "" };
+    struct buffer text = buffer_text(md5.text, sizeof md5.text);
     if (EVP_Digest(body.data, body.size, hash, NULL, EVP_md5(), NULL) == 1)
-        EVP_EncodeBlock((uint8_t *)md5.text, hash, sizeof hash);
+        base64_add(&text, slice_of(hash, sizeof hash), BASE64_STANDARD);
     return md5;
 }
 
@@ -64,6 +67,9 @@ enum repository_err bucket_refusal(struct bucket *b, enum repository_err err, lo
         error_set(&b->why, "%s returned HTTP status %ld", b->host, status);
     if (message[0] != '\0')
         error_append(&b->why, ": %.*s", (int)strcspn(message, "\r\n"), message);
+    if (status == 413)
+        error_append(&b->why, "; raise the proxy's limit on the size of a request, such as nginx's "
+                              "client_max_body_size");
     return err;
 }
 
@@ -72,6 +78,20 @@ enum repository_err bucket_malformed(struct bucket *b)
     return FAIL(&b->why, REPOSITORY_E_IO,
                 "%s sent an incomplete or invalid response; check the endpoint, and any proxy",
                 b->host);
+}
+
+enum repository_err bucket_broken_off(struct bucket *b)
+{
+    return FAIL(&b->why, REPOSITORY_E_UNAVAILABLE, "%s failed after it had begun its response",
+                b->host);
+}
+
+enum repository_err bucket_xml_check(struct bucket *b, const struct xml *xml, const char *root)
+{
+    bool is_expected = strcmp(xml->root, root) == 0;
+    if (xml_find(xml, "Error") != nullptr || (is_expected && xml->state == XML_CUT_OFF))
+        return bucket_broken_off(b);
+    return is_expected && xml->state == XML_COMPLETE ? REPOSITORY_OK : bucket_malformed(b);
 }
 
 /* ---- one attempt ---- */
@@ -127,10 +147,6 @@ static enum repository_err try_once(struct bucket *b, const struct bucket_call *
 {
     struct bucket_request made;
     struct exchange_response got;
-    bool are_new;
-    b->has_credentials = b->has_credentials || b->service->credentials_load(b, &are_new, &b->why);
-    if (!b->has_credentials)
-        return REPOSITORY_E_DENIED;
     if (!request_make(b, call, storage, &made))
         return REPOSITORY_E_IO;
     const struct exchange_request request = { .method = call->method,
@@ -150,35 +166,67 @@ static enum repository_err try_once(struct bucket *b, const struct bucket_call *
     response->size = got.size;
     enum repository_err err = got.status < 300 ? REPOSITORY_OK : b->service->refusal_read(b, &got);
     response->is_uncertain |= got.status >= 500 && err != REPOSITORY_E_FULL;
+    if (got.status < 300 && call->read != nullptr) {
+        err = call->read(b, slice_of(call->to, got.size), call->owner);
+        response->is_uncertain |= err != REPOSITORY_OK;
+    }
     return err;
 }
 
-/* ---- retries ---- */
+/* ---- credentials ---- */
 
-/* Backs off with jitter, so that members do not retry in lockstep. Sleeps in short steps, to notice
- * cancellation. */
-static void pause_before(int try, const atomic_bool *is_cancelled)
+static bool identity_find(struct bucket *b)
 {
-    enum { SLICE_MS = 20 };
-    uint8_t random = 0;
-    IGNORE(getrandom(&random, sizeof random, GRND_NONBLOCK), "the pause then has no jitter");
-    int pause_ms = (FIRST_PAUSE_MS << (try - 1)) * (256 + random) / 256;
-    for (int passed_ms = 0; passed_ms < pause_ms && !atomic_load(is_cancelled);
-         passed_ms += SLICE_MS)
-        clock_sleep_ms(SLICE_MS);
+    struct identity_source source = {};
+    if (!b->service->identify(b, &source, &b->why))
+        return false;
+    source.options[IDENTITY_CA] = bucket_option(b, "ca");
+    source.now_ms = clock_now_ms;
+    b->identity = identity_open(&source);
+    return b->identity != nullptr || error_set(&b->why, "out of memory");
 }
 
-/* Tokens expire, and files are rotated. */
-static bool credentials_are_new(struct bucket *b)
+static enum repository_err credentials_fail(struct bucket *b)
 {
-    struct error ignored;
-    bool are_new;
-    return b->has_credentials && b->service->credentials_load(b, &are_new, &ignored) && are_new;
+    if (b->base.is_cancelled)
+        return exchange_fail(b, EXCHANGE_E_CANCELLED);
+    return b->why.cause == CAUSE_TRANSIENT ? REPOSITORY_E_UNAVAILABLE : REPOSITORY_E_DENIED;
 }
 
 static bool may_retry(const struct bucket_call *call)
 {
     return call->may_retry == NULL || atomic_load(call->may_retry);
+}
+
+/* Tokens are revoked and files are rotated, so a denial counts only with the latest credentials. */
+static enum repository_err try_authorized(struct bucket *b, const struct bucket_call *call,
+                                          struct request_storage *storage,
+                                          struct bucket_response *response)
+{
+    const atomic_bool *is_cancelled = &b->base.is_cancelled;
+    if ((b->identity == nullptr && !identity_find(b)) ||
+        !identity_get(b->identity, is_cancelled, &b->credentials, &b->why))
+        return credentials_fail(b);
+    enum repository_err err = try_once(b, call, storage, response);
+    if (err != REPOSITORY_E_DENIED)
+        return err;
+    struct error why;
+    bool are_new;
+    if (identity_replace(b->identity, is_cancelled, &b->credentials, &are_new, &why))
+        return are_new && may_retry(call) ? try_once(b, call, storage, response) : err;
+    error_append(&b->why, "; cannot renew the credentials: %s", why.message);
+    error_because(&b->why, why.cause);
+    return credentials_fail(b);
+}
+
+/* ---- retries ---- */
+
+/* Backs off with jitter, so that members do not retry in lockstep. */
+static uint32_t pause_ms(int try)
+{
+    uint8_t random = 0;
+    IGNORE(getrandom(&random, sizeof random, GRND_NONBLOCK), "the pause then has no jitter");
+    return (uint32_t)((FIRST_PAUSE_MS << (try - 1)) * (256 + random) / 256);
 }
 
 enum repository_err bucket_call(struct bucket *b, const struct bucket_call *call,
@@ -189,16 +237,14 @@ enum repository_err bucket_call(struct bucket *b, const struct bucket_call *call
     if (storage == NULL)
         return FAIL(&b->why, REPOSITORY_E_NOMEM, "out of memory");
     uint64_t until_ms = clock_now_ms() + TRIES_MS_MAX;
-    enum repository_err err = try_once(b, call, storage, ret_response);
+    enum repository_err err = try_authorized(b, call, storage, ret_response);
     for (int try = 1; err == REPOSITORY_E_UNAVAILABLE && try < TRIES && clock_now_ms() < until_ms;
          try++) {
-        pause_before(try, &b->base.is_cancelled);
+        repository_sleep(&b->base, pause_ms(try));
         if (!may_retry(call))
             break;
-        err = try_once(b, call, storage, ret_response);
+        err = try_authorized(b, call, storage, ret_response);
     }
-    if (err == REPOSITORY_E_DENIED && credentials_are_new(b) && may_retry(call))
-        err = try_once(b, call, storage, ret_response);
     free(storage);
     return err;
 }

@@ -20,15 +20,31 @@ void bucket_listing_add(struct bucket_listing *listing, const char *key, uint64_
             &(struct repository_entry){ .name = key + strlen(prefix), .bytes = bytes });
 }
 
+bool bucket_listing_continue(struct bucket_listing *listing, const char *token)
+{
+    return snprintf(listing->next, sizeof listing->next, "%s", token) < (int)sizeof listing->next;
+}
+
+static enum repository_err page_read(struct bucket *b, struct slice body, void *owner)
+{
+    struct bucket_listing *listing = owner;
+    listing->next[0] = '\0';
+    return b->service->page_read(b, body, listing);
+}
+
 static enum repository_err page_visit(struct bucket *b, struct bucket_listing *listing,
                                       size_t number, uint8_t *page)
 {
     char query[BUCKET_QUERY_BYTES_MAX];
     struct buffer parameters = buffer_text(query, sizeof query);
     struct bucket_response response;
-    const struct bucket_call call = {
-        .method = "GET", .key = "", .query = query, .to = page, .capacity = PAGE_BYTES
-    };
+    const struct bucket_call call = { .method = "GET",
+                                      .key = "",
+                                      .query = query,
+                                      .to = page,
+                                      .capacity = PAGE_BYTES,
+                                      .read = page_read,
+                                      .owner = listing };
     snprintf(listing->page_keys, sizeof listing->page_keys, "%zu",
              listing->lists_dirs ? REPOSITORY_PAGE_NAMES_MAX
                                  : repository_page_names(&b->base, number));
@@ -36,9 +52,6 @@ static enum repository_err page_visit(struct bucket *b, struct bucket_listing *l
     if (parameters.has_overflowed)
         return FAIL(&b->why, REPOSITORY_E_IO, "the names are too long");
     enum repository_err err = bucket_call(b, &call, &response);
-    listing->next[0] = '\0';
-    if (err == REPOSITORY_OK)
-        return b->service->page_read(b, slice_of(page, response.size), listing);
     return err == REPOSITORY_E_ABSENT ? REPOSITORY_E_IO : err; /* it is the bucket that is absent */
 }
 

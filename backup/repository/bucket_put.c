@@ -1,9 +1,8 @@
 /* Uploads an object to a bucket.
  *
- * A small object takes one request, and a larger one is sent in parts. The request that makes it
- * appear carries the condition that only one of several writers can meet. Each put stores a random
- * ID with the object: if a response is lost and the retry finds that the object exists, the ID
- * shows whether it is ours. */
+ * The request carries the condition that only one of several writers can meet. Each put stores a
+ * random ID with the object: if a response is lost and the retry finds that the object exists, the
+ * ID shows whether it is ours. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +14,6 @@
 #include "base/thread.h"
 
 enum {
-    PART_TEXT_BYTES = 256, /* in put->part_list */
     /* For an overlapping put. The first is given time to reach the code that evaluates its
      * condition, and the second to obtain credentials and connect. A store that locks the name then
      * makes the second wait for the first. Together, these stay below the limit for a stall. */
@@ -35,17 +33,12 @@ enum repository_err bucket_put_begin(struct repository *repository, const char *
     (void)mode;
     uint64_t random[2];
     struct bucket_put *put = calloc(1, sizeof *put);
-    struct buffer part = buffer_growable(BUCKET_PART_BYTES);
-    if (put == NULL || !buffer_reserve(&part, BUCKET_PART_BYTES) ||
-        getrandom(random, sizeof random, 0) != sizeof random) {
+    if (put == NULL || getrandom(random, sizeof random, 0) != sizeof random) {
         free(put);
-        buffer_done(&part);
         return repository_fail(repository, REPOSITORY_E_NOMEM, "out of memory for %s", name);
     }
     put->bucket = (struct bucket *)repository;
     put->key = bucket_key_of(put->bucket, name);
-    put->part = part;
-    put->part_list = buffer_growable((size_t)put->bucket->service->parts_max * PART_TEXT_BYTES);
     snprintf(put->id, sizeof put->id, "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
     *ret_put = &put->base;
     return REPOSITORY_OK;
@@ -59,21 +52,22 @@ static bool is_ours(const struct bucket_put *put)
            strcmp(stat.put_id, put->id) == 0;
 }
 
-enum repository_err bucket_put_create(struct bucket_put *put, struct bucket_call call,
-                                      struct bucket_response *ret_response)
+enum repository_err bucket_put_create(struct bucket_put *put, struct bucket_call call)
 {
     struct bucket *b = put->bucket;
+    struct bucket_response response;
     call.key = put->key.text;
+    call.put_id = put->id;
     call.if_absent = put->base.mode == REPOSITORY_IF_ABSENT;
     call.may_retry = b->base.may_send;
     call.hold = put->hold;
-    enum repository_err err = bucket_call(b, &call, ret_response);
+    enum repository_err err = bucket_call(b, &call, &response);
     if (err == REPOSITORY_E_LOCKED && call.if_absent)
         err = REPOSITORY_E_EXISTS;
-    if (!ret_response->is_uncertain)
+    if (!response.is_uncertain)
         return err;
     const struct error why = b->why;
-    if ((err == REPOSITORY_E_EXISTS || ret_response->status == 404) && is_ours(put))
+    if (err == REPOSITORY_E_EXISTS && is_ours(put))
         return REPOSITORY_OK;
     b->why = why;
     /* A refusal says nothing about an earlier attempt whose response was lost. */
@@ -82,38 +76,19 @@ enum repository_err bucket_put_create(struct bucket_put *put, struct bucket_call
 
 enum repository_err bucket_put_write(struct repository_put *base, struct slice bytes)
 {
-    struct bucket_put *put = (struct bucket_put *)base;
-    struct bucket *b = put->bucket;
-    for (buffer_fill(&put->part, &bytes); bytes.size > 0; buffer_fill(&put->part, &bytes)) {
-        if (put->part_count + 1 == b->service->parts_max)
-            return repository_fail(&b->base, REPOSITORY_E_IO, "%s is too large", base->name);
-        enum repository_err err = b->service->put_part(put);
-        if (err != REPOSITORY_OK)
-            return bucket_fail(b, err, "put", base->name);
-        put->part_count++;
-        buffer_truncate(&put->part, 0);
-    }
+    ((struct bucket_put *)base)->body = bytes;
     return REPOSITORY_OK;
 }
 
 enum repository_err bucket_put_commit(struct repository_put *base)
 {
     struct bucket_put *put = (struct bucket_put *)base;
-    const struct bucket_service *service = put->bucket->service;
-    enum repository_err err =
-        put->part_count == 0 ? service->put_whole(put) : service->put_last(put);
-    put->is_committed = err == REPOSITORY_OK;
-    return bucket_fail(put->bucket, err, "put", base->name);
+    return bucket_fail(put->bucket, put->bucket->service->put(put), "put", base->name);
 }
 
 void bucket_put_free(struct repository_put *base)
 {
-    struct bucket_put *put = (struct bucket_put *)base;
-    if (put->upload_id[0] != '\0' && !put->is_committed)
-        put->bucket->service->put_abort(put);
-    buffer_done(&put->part);
-    buffer_done(&put->part_list);
-    free(put);
+    free(base);
 }
 
 /* ---- overlapping puts ---- */
@@ -137,11 +112,11 @@ static enum repository_err held_put(struct repository *repository, const char *n
                                     const char *text, struct exchange_hold *hold)
 {
     struct repository_put *put;
-    enum repository_err err = repository_put_begin(repository, name, REPOSITORY_IF_ABSENT, &put);
+    enum repository_err err =
+        repository_put_stage(repository, name, REPOSITORY_IF_ABSENT, slice_of_text(text), &put);
     if (err != REPOSITORY_OK)
         return err;
     ((struct bucket_put *)put)->hold = hold;
-    buffer_add_text(&((struct bucket_put *)put)->part, text);
     return repository_put_commit(put);
 }
 

@@ -173,3 +173,62 @@ int command_run(const struct command *command, char ret_stderr_line[COMMAND_STDE
         return run.has_timed_out ? COMMAND_TIMED_OUT : COMMAND_STOPPED;
     return WIFEXITED(run.status) ? WEXITSTATUS(run.status) : COMMAND_FAILED;
 }
+
+/* ---- programs that print credentials ---- */
+
+/* Splits a line in place at white space, with the quotes and backslashes of a POSIX shell. */
+static bool words_split(char *line, const char **ret_words, size_t words_max)
+{
+    size_t count = 0;
+    char *to = line, quote = '\0';
+    bool is_in_word = false;
+    for (const char *at = line; *at != '\0'; at++) {
+        if (quote == '\0' && (*at == ' ' || *at == '\t')) {
+            if (is_in_word)
+                *to++ = '\0';
+            is_in_word = false;
+            continue;
+        }
+        if (!is_in_word && count == words_max)
+            return false;
+        if (!is_in_word)
+            ret_words[count++] = to;
+        is_in_word = true;
+        if (*at == '\\' && at[1] != '\0' &&
+            (quote == '\0' || (quote == '"' && strchr("\"\\", at[1]))))
+            *to++ = *++at;
+        else if (*at == quote)
+            quote = '\0';
+        else if (quote == '\0' && (*at == '"' || *at == '\''))
+            quote = *at;
+        else
+            *to++ = *at;
+    }
+    *to = '\0';
+    ret_words[count] = NULL;
+    return count > 0 && quote == '\0';
+}
+
+bool command_split(const char *text, char *storage, size_t storage_bytes, const char **ret_words,
+                   size_t words_max, struct error *error)
+{
+    return ((size_t)snprintf(storage, storage_bytes, "%s", text) < storage_bytes &&
+            words_split(storage, ret_words, words_max)) ||
+           error_set(error, "the command is too long, or lacks a closing quote");
+}
+
+static bool output_add(void *owner, struct slice bytes)
+{
+    return buffer_add(owner, bytes);
+}
+
+int command_capture(const char *const *words, const atomic_bool *is_cancelled,
+                    struct buffer *output, char ret_stderr_line[COMMAND_STDERR_BYTES])
+{
+    const struct command command = { .arguments = words,
+                                     .input_fd = -1,
+                                     .output = output_add,
+                                     .owner = output,
+                                     .is_cancelled = is_cancelled };
+    return command_run(&command, ret_stderr_line);
+}

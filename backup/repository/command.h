@@ -9,7 +9,8 @@
 
 #include <stdatomic.h>
 
-#include "base/slice.h"
+#include "base/buffer.h"
+#include "base/error.h"
 
 enum {
     COMMAND_MS_MAX = 10 * 60 * 1000,
@@ -33,5 +34,14 @@ struct command {
 /* Returns the exit status, or one of the negative values above. ret_stderr_line is the last line of
  * standard error, or "". */
 int command_run(const struct command *command, char ret_stderr_line[COMMAND_STDERR_BYTES]);
+
+/* Splits a command line into at most words_max words and a NULL, with the quotes of a shell but
+ * none of its expansions. The words point into `storage`. */
+bool command_split(const char *text, char *storage, size_t storage_bytes, const char **ret_words,
+                   size_t words_max, struct error *error) MUST_USE;
+
+/* Like command_run, for a program without input whose output must fit in the buffer. */
+int command_capture(const char *const *words, const atomic_bool *is_cancelled,
+                    struct buffer *output, char ret_stderr_line[COMMAND_STDERR_BYTES]);
 
 #endif

@@ -9,7 +9,8 @@
 /* clang-format off */
 #define FUNCTIONS(X) \
     X(easy_init) X(easy_cleanup) X(easy_setopt) X(easy_getinfo) X(easy_perform) X(easy_strerror) \
-    X(easy_header) X(slist_append) X(slist_free_all)
+    X(easy_header) X(slist_append) X(slist_free_all) X(url) X(url_set) X(url_get) \
+    X(url_cleanup) X(free)
 /* clang-format on */
 
 #ifdef HOLDFAST_STATIC

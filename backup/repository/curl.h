@@ -20,6 +20,11 @@ struct curl_library {
     __typeof__(curl_easy_header) *easy_header;
     __typeof__(curl_slist_append) *slist_append;
     __typeof__(curl_slist_free_all) *slist_free_all;
+    __typeof__(curl_url) *url;
+    __typeof__(curl_url_set) *url_set;
+    __typeof__(curl_url_get) *url_get;
+    __typeof__(curl_url_cleanup) *url_cleanup;
+    __typeof__(curl_free) *free;
 };
 
 /* Returns NULL if libcurl is not installed. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "backup/repository/curl.h"
+#include "backup/repository/url.h"
 #include "base/buffer.h"
 #include "base/number.h"
 #include "rpc/wire/resolver.h"
@@ -167,20 +168,15 @@ void exchange_close(struct exchange *e)
 
 /* ---- addresses ---- */
 
-static bool server_parse(const char *url, struct addr_url *ret_server)
+static bool server_parse(const char *text, struct addr_url *ret_server)
 {
-    const char *host = strstr(url, "://"), *why;
-    if (host == NULL)
+    struct url url;
+    if (!url_parse(text, &url) || url.name[0] == '[') /* an IPv6 address needs no lookup */
         return false;
-    host += 3;
-    const struct slice origin = slice_of(url, (size_t)(host - url) + strcspn(host, "/?"));
-    if (addr_parse_url(origin, ret_server, &why))
-        return true;
-    char text[ADDR_TEXT_BYTES_MAX];
-    struct buffer with_port = buffer_text(text, sizeof text);
-    buffer_add(&with_port, origin);
-    buffer_add_text(&with_port, strncmp(url, "https:", 6) == 0 ? ":443" : ":80");
-    return !with_port.has_overflowed && addr_parse_url(buffer_slice(&with_port), ret_server, &why);
+    *ret_server = (struct addr_url){ .tls = url.is_secure, .port = url.port };
+    static_assert(sizeof ret_server->host == sizeof url.name);
+    memcpy(ret_server->host, url.name, strlen(url.name) + 1);
+    return true;
 }
 
 /* Sets *ret_addresses for CURLOPT_RESOLVE, unless the lookup is left to libcurl. That caches per

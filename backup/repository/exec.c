@@ -373,6 +373,7 @@ const struct repository_kind repository_exec_kind = {
     .syntax = "exec:COMMAND",
     .open = exec_open,
     .close = exec_close,
+    .pause = repository_sleep,
     .put_begin = exec_put_begin,
     .put_write = exec_put_write,
     .put_commit = exec_put_commit,

@@ -735,6 +735,7 @@ const struct repository_kind repository_file_kind = {
     .syntax = "file:///path",
     .open = file_open,
     .close = file_close,
+    .pause = repository_sleep,
     .put_begin = file_put_begin,
     .put_write = file_put_write,
     .put_commit = file_put_commit,

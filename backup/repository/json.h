@@ -11,4 +11,7 @@
 const void *json_unpack(struct arena *ret_arena, const ProtobufCMessageDescriptor *type,
                         struct slice text);
 
+/* Returns the string that is the value of one field of an object, or "". */
+const char *json_string_find(struct arena *ret_arena, struct slice text, const char *name);
+
 #endif

@@ -12,11 +12,14 @@
 #include "base/assert.h"
 #include "base/error.h"
 
+struct patience;
 struct repository_kind;
 
 struct repository {
     const struct repository_kind *kind;
     const struct backup_keys *keys;
+    struct patience *patience; /* NULL: none */
+    const char *host;          /* of a bucket; NULL: none */
     atomic_bool is_cancelled; /* a kind polls this while it waits */
     atomic_uint progress;     /* a kind increments this whenever a long call transfers data */
     struct error error;
@@ -45,7 +48,8 @@ struct repository_kind {
                                 struct error *error);
     void (*close)(struct repository *repository);
 
-    /* Allocates with calloc. */
+    /* put_begin allocates with calloc. put_write follows once, unless the object is empty, with
+     * bytes that stay valid until put_free. */
     enum repository_err (*put_begin)(struct repository *repository, const char *name,
                                      enum repository_mode mode, struct repository_put **ret_put);
     enum repository_err (*put_write)(struct repository_put *put, struct slice bytes);
@@ -66,6 +70,10 @@ struct repository_kind {
     enum repository_err (*list_dirs)(struct repository *repository, const char *prefix,
                                      const char *after, repository_visit_fn *visit, void *owner);
     enum repository_err (*remove)(struct repository *repository, const char *name);
+    /* Spends time between the attempts of a patient call. NULL: no call is repeated. */
+    void (*pause)(struct repository *repository, uint32_t ms);
+    /* NULL: every store of this kind will do. */
+    enum repository_err (*vet)(struct repository *repository, const char *dir);
     /* NULL: object lock is not supported. */
     enum repository_err (*lock_days)(struct repository *repository, uint32_t *ret_days);
     /* NULL: the store has no clock. */
@@ -82,6 +90,16 @@ extern const struct repository_kind repository_s3_kind;
 extern const struct repository_kind repository_gcs_kind;
 extern const struct repository_kind repository_azure_kind;
 extern const struct repository_kind repository_exec_kind;
+
+/* repository_put in two steps, so that two puts can overlap. Commit and abort free the put. */
+enum repository_err repository_put_stage(struct repository *repository, const char *name,
+                                         enum repository_mode mode, struct slice bytes,
+                                         struct repository_put **ret_put) MUST_USE;
+enum repository_err repository_put_commit(struct repository_put *put) MUST_USE;
+void repository_put_abort(struct repository_put *put);
+
+/* Sleeps, but returns soon after repository_cancel. */
+void repository_sleep(struct repository *repository, uint32_t ms);
 
 /* Sets the error, and returns err. */
 enum repository_err repository_fail(struct repository *repository, enum repository_err err,

@@ -8,23 +8,19 @@
 #include "base/number.h"
 
 /* Each day has a directory, because some repositories read a whole one to list one name (A1). */
-#define RUNS_DIR PROBE_DIR "runs/"
+#define RUNS     PROBE_DIR "runs"
+#define RUNS_DIR RUNS "/"
 
 enum {
-    NAME_BYTES = 64,
     DAY_MS = 24 * 3600 * 1000,
     /* If an object were removed between the two writes, both would succeed. */
     KEPT_DAYS = 2,
     PRUNE_BATCH = 256,
 };
 
-struct name {
-    char text[NAME_BYTES];
-};
-
-static struct name name_of(struct probe_id id)
+struct probe_name probe_name_of(struct probe_id id)
 {
-    struct name name;
+    struct probe_name name;
     snprintf(name.text, sizeof name.text, RUNS_DIR "%06" PRIu64 "/%016" PRIx64, id.wall_ms / DAY_MS,
              id.random);
     return name;
@@ -108,6 +104,11 @@ static bool on_entry(void *owner, const struct repository_entry *entry)
     return true;
 }
 
+static bool store_check(struct repository *r, struct error *error)
+{
+    return repository_vet(r, RUNS) == REPOSITORY_OK || repository_failed(r, error);
+}
+
 static bool list_check(struct repository *r, const char *name, struct error *error)
 {
     size_t count = 0;
@@ -126,7 +127,8 @@ static enum probe_verdict contest_judge(struct repository *r, const char *name,
     if (errs[0] == REPOSITORY_OK && errs[1] == REPOSITORY_OK)
         verdict = fault_record(r, error);
     else if (!winner_check(r, errs, error) ||
-             (reads && (!content_check(r, name, written, error) || !list_check(r, name, error))))
+             (reads && (!store_check(r, error) || !content_check(r, name, written, error) ||
+                        !list_check(r, name, error))))
         verdict = PROBE_UNKNOWN;
     if ((errs[0] == REPOSITORY_OK || errs[1] == REPOSITORY_OK) && repository_may_remove(r))
         IGNORE(repository_remove(r, name), "members need not have permission to delete");
@@ -135,7 +137,7 @@ static enum probe_verdict contest_judge(struct repository *r, const char *name,
 
 enum probe_verdict probe_run(struct repository *r, struct probe_id id, struct error *error)
 {
-    struct name name = name_of(id);
+    struct probe_name name = probe_name_of(id);
     enum repository_err errs[2];
     enum probe_verdict verdict = probe_recall(r, error);
     if (verdict != PROBE_PASSED)
@@ -144,7 +146,7 @@ enum probe_verdict probe_run(struct repository *r, struct probe_id id, struct er
     verdict = contest_judge(r, name.text, errs, true, error);
     for (int race = 0; race < PROBE_RACES && verdict == PROBE_PASSED; race++) {
         id.random++;
-        name = name_of(id);
+        name = probe_name_of(id);
         if (!repository_put_together(r, name.text, errs))
             break;
         verdict = contest_judge(r, name.text, errs, false, error);
@@ -155,8 +157,8 @@ enum probe_verdict probe_run(struct repository *r, struct probe_id id, struct er
 /* ---- pruning ---- */
 
 struct batch {
-    struct name end; /* this and later names stay */
-    struct name names[PRUNE_BATCH];
+    struct probe_name end; /* this and later names stay */
+    struct probe_name names[PRUNE_BATCH];
     size_t count;
 };
 
@@ -166,7 +168,7 @@ static bool on_leftover(void *owner, const struct repository_entry *entry)
     size_t size = strlen(entry->name) + 1;
     if (strcmp(entry->name, b->end.text) >= 0)
         return false;
-    if (size <= NAME_BYTES)
+    if (size <= sizeof b->end.text)
         memcpy(b->names[b->count++].text, entry->name, size);
     return b->count < PRUNE_BATCH;
 }
@@ -174,9 +176,9 @@ static bool on_leftover(void *owner, const struct repository_entry *entry)
 bool probe_prune(struct repository *r, uint64_t wall_ms, struct error *error)
 {
     const uint64_t kept_ms = (uint64_t)KEPT_DAYS * DAY_MS;
-    struct batch b = { .end =
-                           name_of((struct probe_id){ max_u64(wall_ms, kept_ms) - kept_ms, 0 }) };
-    struct name after = { "" };
+    struct batch b = { .end = probe_name_of(
+                           (struct probe_id){ max_u64(wall_ms, kept_ms) - kept_ms, 0 }) };
+    struct probe_name after = { "" };
     do {
         b.count = 0;
         if (repository_list(r, RUNS_DIR, after.text, on_leftover, &b) != REPOSITORY_OK)

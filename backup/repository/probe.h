@@ -39,6 +39,13 @@ struct probe_id {
 
 struct probe_id probe_id_new(void); /* for tools; a node has struct io */
 
+/* The name of a probe's object. As a directory, it may hold names of up to 28 bytes, which
+ * probe_prune removes too. */
+struct probe_name {
+    char text[64];
+};
+struct probe_name probe_name_of(struct probe_id id);
+
 /* Unless a fault is on record, overlaps two conditional writes, and then reads, lists and removes
  * the object. It then races two writes PROBE_RACES times. */
 enum probe_verdict probe_run(struct repository *r, struct probe_id id, struct error *error)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "backup/repository/kind.h"
+#include "backup/repository/patience.h"
 #include "base/escape.h"
 
 static const struct repository_kind *const kinds[] = {
@@ -136,6 +137,11 @@ bool repository_had_outage(const struct repository *repository)
     return repository->had_outage;
 }
 
+const char *repository_host(const struct repository *repository)
+{
+    return repository->host ?: "";
+}
+
 unsigned repository_progress(const struct repository *repository)
 {
     return repository->progress;
@@ -159,8 +165,9 @@ static enum repository_err check(struct repository *repository, const char *name
 
 /* ---- put ---- */
 
-enum repository_err repository_put_begin(struct repository *repository, const char *name,
-                                         enum repository_mode mode, struct repository_put **ret_put)
+enum repository_err repository_put_stage(struct repository *repository, const char *name,
+                                         enum repository_mode mode, struct slice bytes,
+                                         struct repository_put **ret_put)
 {
     enum repository_err err = check(repository, name);
     if (err != REPOSITORY_OK)
@@ -172,16 +179,12 @@ enum repository_err repository_put_begin(struct repository *repository, const ch
     put->repository = repository;
     put->mode = mode;
     memcpy(put->name, name, strlen(name) + 1);
-    *ret_put = put;
-    return REPOSITORY_OK;
-}
-
-enum repository_err repository_put_write(struct repository_put *put, struct slice bytes)
-{
-    enum repository_err err = check(put->repository, put->name);
-    if (err != REPOSITORY_OK || bytes.size == 0)
-        return err;
-    return put->repository->kind->put_write(put, bytes);
+    err = bytes.size > 0 ? repository->kind->put_write(put, bytes) : REPOSITORY_OK;
+    if (err == REPOSITORY_OK)
+        *ret_put = put;
+    else
+        repository_put_abort(put);
+    return err;
 }
 
 enum repository_err repository_put_commit(struct repository_put *put)
@@ -195,22 +198,15 @@ enum repository_err repository_put_commit(struct repository_put *put)
 
 void repository_put_abort(struct repository_put *put)
 {
-    if (put != NULL)
-        put->repository->kind->put_free(put);
+    put->repository->kind->put_free(put);
 }
 
 enum repository_err repository_put(struct repository *repository, const char *name,
                                    enum repository_mode mode, struct slice bytes)
 {
     struct repository_put *put;
-    enum repository_err err = repository_put_begin(repository, name, mode, &put);
-    if (err != REPOSITORY_OK)
-        return err;
-    err = repository_put_write(put, bytes);
-    if (err == REPOSITORY_OK)
-        return repository_put_commit(put);
-    repository_put_abort(put);
-    return err;
+    enum repository_err err = repository_put_stage(repository, name, mode, bytes, &put);
+    return err == REPOSITORY_OK ? repository_put_commit(put) : err;
 }
 
 void repository_put_overlapping(struct repository *repository, const char *name,
@@ -222,11 +218,9 @@ void repository_put_overlapping(struct repository *repository, const char *name,
         repository->kind->put_overlapping(repository, name, ret_errs);
         return;
     }
-    enum repository_err err = repository_put_begin(repository, name, REPOSITORY_IF_ABSENT, &first);
-    if (err == REPOSITORY_OK)
-        err = repository_put_write(first, slice_of_text("first"));
+    enum repository_err err = repository_put_stage(repository, name, REPOSITORY_IF_ABSENT,
+                                                   slice_of_text("first"), &first);
     if (err != REPOSITORY_OK) {
-        repository_put_abort(first);
         ret_errs[0] = ret_errs[1] = err;
         return;
     }
@@ -254,8 +248,11 @@ enum repository_err repository_get(struct repository *repository, const char *na
                                    uint8_t *to, size_t size, struct repository_got *ret_got)
 {
     enum repository_err err = check(repository, name);
+    struct patient_call call = patience_begin(repository);
     if (err == REPOSITORY_OK)
-        err = repository->kind->get(repository, name, offset, to, size, ret_got);
+        do
+            err = repository->kind->get(repository, name, offset, to, size, ret_got);
+        while (patience_retries(&call, &err));
     repository->was_cold = err == REPOSITORY_E_COLD;
     if (err != REPOSITORY_OK)
         return err;
@@ -331,9 +328,12 @@ enum repository_err repository_stored_ms(struct repository *repository, const ch
 {
     enum repository_err err = check(repository, name);
     *ret_wall_ms = 0;
-    return err == REPOSITORY_OK && repository->kind->stored_ms != NULL
-               ? repository->kind->stored_ms(repository, name, ret_wall_ms)
-               : err;
+    struct patient_call call = patience_begin(repository);
+    if (err == REPOSITORY_OK && repository->kind->stored_ms != NULL)
+        do
+            err = repository->kind->stored_ms(repository, name, ret_wall_ms);
+        while (patience_retries(&call, &err));
+    return err;
 }
 
 /* ---- create ---- */
@@ -374,9 +374,12 @@ enum repository_err repository_create(struct repository *repository, const char 
 {
     uint8_t *found = NULL;
     size_t size = 0;
+    struct patient_call call = patience_begin(repository);
     enum repository_err err = repository_put(repository, name, REPOSITORY_IF_ABSENT, bytes);
     repository->was_refused =
         err == REPOSITORY_E_DENIED || err == REPOSITORY_E_FULL || err == REPOSITORY_E_UNSUPPORTED;
+    while (patience_retries(&call, &err))
+        err = repository_put(repository, name, REPOSITORY_IF_ABSENT, bytes);
     if (err != REPOSITORY_E_EXISTS)
         return err;
     err = repository_get_whole(repository, name, bytes.size, &found, &size);
@@ -443,7 +446,13 @@ static enum repository_err list_checked(struct repository *repository, const cha
                                is_prefix(prefix) ? after : prefix);
     struct checked_list list = { prefix, after, with_removed, visit, .owner = owner };
     repository->wanted_names = wanted;
-    err = repository->kind->list(repository, prefix, after, on_unchecked_entry, &list);
+    struct patient_call call = patience_begin(repository);
+    char resumed[REPOSITORY_NAME_BYTES_MAX];
+    do {
+        if (list.last[0] != '\0')
+            list.after = memcpy(resumed, list.last, sizeof resumed);
+        err = repository->kind->list(repository, prefix, list.after, on_unchecked_entry, &list);
+    } while (patience_retries(&call, &err));
     repository->wanted_names = 0;
     if (list.count > REPOSITORY_LIST_OBJECTS_MAX)
         return repository_fail_long_list(repository, prefix);
@@ -495,6 +504,36 @@ static bool on_dir_object(void *owner, const struct repository_entry *entry)
     return list->visit(list->owner, &(struct repository_entry){ .name = list->dir });
 }
 
+/* Remembers how far a kind's listing has got. */
+struct tracked_list {
+    repository_visit_fn *visit;
+    void *owner;
+    char last[REPOSITORY_NAME_BYTES_MAX];
+};
+
+static bool on_tracked_entry(void *owner, const struct repository_entry *entry)
+{
+    struct tracked_list *list = owner;
+    snprintf(list->last, sizeof list->last, "%s", entry->name);
+    return list->visit(list->owner, entry);
+}
+
+static enum repository_err list_dirs_of_kind(struct repository *repository, const char *prefix,
+                                             const char *after, repository_visit_fn *visit,
+                                             void *owner)
+{
+    struct tracked_list list = { .visit = visit, .owner = owner };
+    struct patient_call call = patience_begin(repository);
+    char resumed[REPOSITORY_NAME_BYTES_MAX];
+    enum repository_err err;
+    do {
+        if (list.last[0] != '\0')
+            after = memcpy(resumed, list.last, sizeof resumed);
+        err = repository->kind->list_dirs(repository, prefix, after, on_tracked_entry, &list);
+    } while (patience_retries(&call, &err));
+    return err;
+}
+
 enum repository_err repository_list_dirs(struct repository *repository, const char *prefix,
                                          const char *after, repository_visit_fn *visit, void *owner)
 {
@@ -503,7 +542,7 @@ enum repository_err repository_list_dirs(struct repository *repository, const ch
         return err;
     ASSERT(is_prefix(prefix) && (prefix[0] == '\0' || prefix[strlen(prefix) - 1] == '/'));
     if (repository->kind->list_dirs != NULL)
-        return repository->kind->list_dirs(repository, prefix, after, visit, owner);
+        return list_dirs_of_kind(repository, prefix, after, visit, owner);
     struct dir_list list = {
         .prefix_bytes = strlen(prefix), .objects_max = 1000, .visit = visit, .owner = owner
     };
@@ -524,8 +563,11 @@ enum repository_err repository_list_dirs(struct repository *repository, const ch
 enum repository_err repository_remove(struct repository *repository, const char *name)
 {
     enum repository_err err = check(repository, name);
+    struct patient_call call = patience_begin(repository);
     if (err == REPOSITORY_OK)
-        err = repository->kind->remove(repository, name);
+        do
+            err = repository->kind->remove(repository, name);
+        while (patience_retries(&call, &err));
     repository->has_refused_removal |=
         err == REPOSITORY_E_DENIED || err == REPOSITORY_E_LOCKED || err == REPOSITORY_E_UNSUPPORTED;
     return err;
@@ -536,13 +578,24 @@ bool repository_may_remove(const struct repository *repository)
     return !repository->has_refused_removal;
 }
 
+enum repository_err repository_vet(struct repository *repository, const char *dir)
+{
+    enum repository_err err = check(repository, dir);
+    return err == REPOSITORY_OK && repository->kind->vet != nullptr
+               ? repository->kind->vet(repository, dir)
+               : err;
+}
+
 enum repository_err repository_lock_days(struct repository *repository, uint32_t *ret_days)
 {
     enum repository_err err = check(repository, "x");
     *ret_days = 0;
-    return err == REPOSITORY_OK && repository->kind->lock_days != NULL
-               ? repository->kind->lock_days(repository, ret_days)
-               : err;
+    struct patient_call call = patience_begin(repository);
+    if (err == REPOSITORY_OK && repository->kind->lock_days != NULL)
+        do
+            err = repository->kind->lock_days(repository, ret_days);
+        while (patience_retries(&call, &err));
+    return err;
 }
 
 /* ---- old versions ---- */
@@ -579,8 +632,15 @@ enum repository_err repository_list_versions(struct repository *repository, cons
     ASSERT(is_prefix(prefix));
     if (err != REPOSITORY_OK)
         return err;
-    return repository->kind->list_versions != NULL
-               ? repository->kind->list_versions(repository, prefix, lists_dirs, visit, owner)
-               : repository_fail(repository, REPOSITORY_E_UNSUPPORTED,
-                                 "the repository keeps no old versions");
+    if (repository->kind->list_versions == NULL)
+        return repository_fail(repository, REPOSITORY_E_UNSUPPORTED,
+                               "the repository keeps no old versions");
+    /* A name does not identify a version, so such a listing cannot be resumed. */
+    struct tracked_list list = { .visit = visit, .owner = owner };
+    struct patient_call call = patience_begin(repository);
+    do
+        err = repository->kind->list_versions(repository, prefix, lists_dirs, on_tracked_entry,
+                                              &list);
+    while (list.last[0] == '\0' && patience_retries(&call, &err));
+    return err;
 }

@@ -10,11 +10,12 @@
  * and is durable once the call that stores it returns REPOSITORY_OK.
  *
  * Owner:    the caller of repository_open.
- * Lifetime: open .. close; all puts must be finished before the close.
+ * Lifetime: open .. close.
  * Thread:   one at a time per handle; several handles of one repository may be used concurrently.
  *           Every call blocks, so the loop uses jobs. repository_cancel is safe from any thread.
- * Bounds:   memory: the caller's buffers, a few MiB per put, and at most 33 MiB per listing,
- *           whatever the repository holds.
+ * Bounds:   memory: the caller's buffers, one copy of an object that is being stored, and at most
+ *           33 MiB per listing, whatever the repository holds. A call gives up on an unavailable
+ *           store within seconds, unless the handle has patience (patience.h).
  * Errors:   an enum; repository_error has a message that names the object and suggests a fix.
  *           REPOSITORY_E_ABSENT, and the end of a listing, rest on a complete and valid response
  *           of the store itself. */
@@ -85,6 +86,9 @@ bool repository_explain(const struct repository *repository, struct error *error
  * as opposed to what the repository holds. */
 bool repository_had_outage(const struct repository *repository);
 
+/* Returns the host that serves a bucket, or "". */
+const char *repository_host(const struct repository *repository);
+
 /* Returns a number that changes with every call, and while a call transfers data, so that a
  * deadline can tell a slow repository from one that hangs. Safe from any thread. */
 unsigned repository_progress(const struct repository *repository);
@@ -120,17 +124,6 @@ void repository_may_send_set(struct repository *repository, const atomic_bool *m
 /* Whether the last repository_create has certainly stored nothing, and never will. After any
  * other failure, such as a timeout, the object may appear at any later time. */
 bool repository_put_was_refused(const struct repository *repository);
-
-/* For objects that do not fit in memory: begin, any number of writes, then commit or abort, both of
- * which free the put. After a failed write, only abort is allowed. Several puts may be open. */
-struct repository_put;
-
-enum repository_err repository_put_begin(struct repository *repository, const char *name,
-                                         enum repository_mode mode, struct repository_put **ret_put)
-    MUST_USE;
-enum repository_err repository_put_write(struct repository_put *put, struct slice bytes) MUST_USE;
-enum repository_err repository_put_commit(struct repository_put *put) MUST_USE;
-void repository_put_abort(struct repository_put *put); /* accepts NULL */
 
 /* Tests whether REPOSITORY_IF_ABSENT is atomic, with two puts of a name that must be new. The first
  * is held open while the second runs, which exposes a store that evaluates the condition before it
@@ -214,6 +207,10 @@ enum repository_err repository_remove(struct repository *repository, const char 
 /* False once the repository has refused a removal through this handle. Optional cleanup then stops.
  */
 bool repository_may_remove(const struct repository *repository);
+
+/* Fails if the store is of a type that cannot hold a repository. `dir`, which has no trailing
+ * slash, must hold an object. */
+enum repository_err repository_vet(struct repository *repository, const char *dir) MUST_USE;
 
 /* Gets the number of days for which object lock protects each new object; 0: none. */
 enum repository_err repository_lock_days(struct repository *repository, uint32_t *ret_days)

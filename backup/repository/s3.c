@@ -15,38 +15,47 @@ static void page_query(const struct bucket_listing *listing, struct buffer *quer
 {
     url_query_add_if_set(query, "continuation-token", listing->next);
     url_query_add_if_set(query, "delimiter", listing->lists_dirs ? "/" : "");
+    url_query_add(query, "encoding-type", "url");
     url_query_add(query, "list-type", "2");
     url_query_add(query, "max-keys", listing->page_keys);
     url_query_add(query, "prefix", listing->prefix.text);
     url_query_add_if_set(query, "start-after", listing->after.text);
 }
 
-static enum repository_err page_read(struct bucket *b, struct slice xml,
-                                     struct bucket_listing *listing)
+static enum repository_err entries_read(struct bucket *b, const struct xml *xml,
+                                        struct bucket_listing *listing)
 {
-    char key[BUCKET_KEY_BYTES_MAX] = "", number[32] = "";
-    struct xml_element element;
-    bool is_truncated;
-    if (!s3_page_check(xml, "ListBucketResult", &is_truncated))
-        return bucket_malformed(b);
-    while (xml_next(&xml, &element)) {
-        if ((xml_is(&element, "Key") || xml_is(&element, "Prefix")) &&
-            !xml_text(&element, key, sizeof key))
-            key[0] = '\0'; /* too long to be one of ours */
-        if (xml_is(&element, "Size"))
-            IGNORE(xml_text(&element, number, sizeof number), "a valid size always fits");
-        if (xml_is(&element, "Contents") || xml_is(&element, "CommonPrefixes"))
-            bucket_listing_add(listing, key, strtoull(number, NULL, 10));
-        if (xml_is(&element, "NextContinuationToken") &&
-            !xml_text(&element, listing->next, sizeof listing->next))
-            listing->next[0] = '\0';
-    }
-    if (!is_truncated)
-        listing->next[0] = '\0';
-    else if (listing->next[0] == '\0')
+    bool is_truncated, is_encoded = s3_page_is_encoded(xml);
+    enum repository_err err = s3_page_check(b, xml, "ListBucketResult", &is_truncated);
+    if (err != REPOSITORY_OK)
+        return err;
+    if (is_truncated &&
+        (!bucket_listing_continue(listing, xml_text(xml, "NextContinuationToken")) ||
+         listing->next[0] == '\0'))
         return FAIL(&b->why, REPOSITORY_E_IO,
                     "the server sent a truncated listing without a continuation token");
+    const char *key = "", *size = "";
+    for (struct xml_element element = {}; xml_next(xml, &element);) {
+        if (xml_is(&element, "Key") || xml_is(&element, "Prefix")) {
+            if (is_encoded)
+                s3_key_decode(element.text);
+            key = element.text;
+        }
+        if (xml_is(&element, "Size"))
+            size = element.text;
+        if (xml_is(&element, "Contents") || xml_is(&element, "CommonPrefixes"))
+            bucket_listing_add(listing, key, strtoull(size, NULL, 10));
+    }
     return REPOSITORY_OK;
+}
+
+static enum repository_err page_read(struct bucket *b, struct slice body,
+                                     struct bucket_listing *listing)
+{
+    struct xml xml = xml_parse(body);
+    enum repository_err err = entries_read(b, &xml, listing);
+    xml_done(&xml);
+    return err;
 }
 
 /* ---- object lock ---- */
@@ -63,19 +72,15 @@ static enum repository_err s3_remove(struct repository *repository, const char *
 
 /* Parses <DefaultRetention><Mode>…</Mode><Days>14</Days></DefaultRetention>, or the same with
  * Years. */
-static uint32_t lock_read(struct slice xml)
+static enum repository_err lock_read(struct bucket *b, struct slice body, void *ret_days)
 {
-    char number[16] = "";
-    uint32_t unit = 0;
-    struct xml_element element;
-    while (xml_next(&xml, &element)) {
-        if (!xml_is(&element, "Days") && !xml_is(&element, "Years"))
-            continue;
-        unit = xml_is(&element, "Days") ? 1 : 365;
-        if (!xml_text(&element, number, sizeof number))
-            return 0;
-    }
-    return (uint32_t)strtoul(number, NULL, 10) * unit;
+    struct xml xml = xml_parse(body);
+    enum repository_err err = bucket_xml_check(b, &xml, "ObjectLockConfiguration");
+    if (err == REPOSITORY_OK)
+        *(uint32_t *)ret_days = (uint32_t)(strtoul(xml_text(&xml, "Days"), NULL, 10) +
+                                           strtoul(xml_text(&xml, "Years"), NULL, 10) * 365);
+    xml_done(&xml);
+    return err;
 }
 
 static enum repository_err s3_lock_days(struct repository *repository, uint32_t *ret_days)
@@ -83,20 +88,19 @@ static enum repository_err s3_lock_days(struct repository *repository, uint32_t 
     struct s3_bucket *s3 = (struct s3_bucket *)repository;
     uint8_t xml[LOCK_BYTES];
     struct bucket_response response;
-    const struct bucket_call call = {
-        .method = "GET", .key = "", .query = "object-lock=", .to = xml, .capacity = sizeof xml
-    };
+    const struct bucket_call call = { .method = "GET",
+                                      .key = "",
+                                      .query = "object-lock=",
+                                      .to = xml,
+                                      .capacity = sizeof xml,
+                                      .read = lock_read,
+                                      .owner = ret_days };
     *ret_days = s3->lock_days;
     if (s3->lock_days > 0)
         return REPOSITORY_OK;
     enum repository_err err = bucket_call(&s3->base, &call, &response);
     if (err == REPOSITORY_E_ABSENT || err == REPOSITORY_E_UNSUPPORTED)
         return REPOSITORY_OK; /* no object lock on this bucket or server */
-    if (err == REPOSITORY_OK &&
-        !slice_is_text(xml_root(slice_of(xml, response.size)), "ObjectLockConfiguration"))
-        err = bucket_malformed(&s3->base);
-    if (err == REPOSITORY_OK)
-        *ret_days = lock_read(slice_of(xml, response.size));
     return bucket_fail(&s3->base, err, "read", "the bucket's object lock configuration");
 }
 
@@ -112,19 +116,15 @@ static const struct bucket_service service = {
     .ca_variable = "AWS_CA_BUNDLE",
     .identity = "an IAM role",
     .credentials_file = "a file like ~/.aws/credentials",
-    .parts_max = 10000,
     .open = s3_options_read,
-    .credentials_load = s3_credentials_load,
+    .identify = s3_identify,
     .credentials_export = s3_credentials_export,
     .request_make = s3_request_make,
     .refusal_read = s3_refusal_read,
     .stat = s3_stat,
     .page_query = page_query,
     .page_read = page_read,
-    .put_whole = s3_put_whole,
-    .put_part = s3_put_part,
-    .put_last = s3_put_last,
-    .put_abort = s3_put_abort,
+    .put = s3_put,
 };
 
 static enum repository_err s3_open(struct repository **ret_repository, const char *location,

@@ -19,15 +19,15 @@ struct s3_bucket {
     char region[64];
     bool is_path_style; /* the bucket's name is in the path rather than in the host name */
     uint32_t lock_days; /* for new objects; 0: the bucket's default */
-    struct credentials credentials;
     bool is_refusal_lasting;     /* the last error is the store's own verdict on such a request */
+    bool lacks_feature;          /* it is NotImplemented */
     struct s3_version last_read; /* saves a listing for each further range */
 };
 
 /* ---- s3_options.c ---- */
 
 bool s3_options_read(struct bucket *b, struct error *error);
-bool s3_credentials_load(struct bucket *b, bool *ret_are_new, struct error *error);
+bool s3_identify(struct bucket *b, struct identity_source *source, struct error *error);
 bool s3_credentials_export(struct bucket *b, struct portable *portable, struct error *error);
 
 /* Fills in the options that the URL lacks, as the first request does. The file may be NULL. */
@@ -46,19 +46,27 @@ bool s3_request_make(struct bucket *b, const struct bucket_call *call,
 enum repository_err s3_refusal_read(struct bucket *b, const struct exchange_response *response);
 enum repository_err s3_stat(struct bucket *b, const char *key, struct bucket_stat *ret_stat);
 
-/* Whether `xml` is a complete listing with this root element. S3 may report an error, or break off,
- * after it has sent status 200. */
-bool s3_page_check(struct slice xml, const char *root, bool *ret_is_truncated) MUST_USE;
+/* Checks that `xml` is a complete listing with this root element, and sets `why` otherwise. */
+struct xml;
+enum repository_err s3_page_check(struct bucket *b, const struct xml *xml, const char *root,
+                                  bool *ret_is_truncated) MUST_USE;
+
+/* Listings request their keys URL-encoded, because XML cannot carry all that another writer may
+ * choose. Not every server complies. */
+bool s3_page_is_encoded(const struct xml *xml);
+
+/* Decodes such a key in place. One that contains a NUL becomes "". */
+void s3_key_decode(char *key);
 
 /* Whether the object exists and is still protected by object lock. */
 bool s3_is_locked(struct bucket *b, const char *key);
 
 /* ---- s3_put.c ---- */
 
-enum repository_err s3_put_whole(struct bucket_put *put);
-enum repository_err s3_put_part(struct bucket_put *put);
-enum repository_err s3_put_last(struct bucket_put *put);
-void s3_put_abort(struct bucket_put *put);
+enum repository_err s3_put(struct bucket_put *put);
+
+/* Returns the name of the product at this host, or else the host. */
+const char *s3_product_name(const char *host);
 
 /* ---- s3_versions.c: the operations of kind.h ---- */
 

@@ -216,7 +216,9 @@ static bool machine_fetch(struct finder *f)
     const struct token_client *client = f->search->sts.client;
     if (iam_role_is_in_container())
         return iam_role_of_container(f->found, client, f->error);
-    return iam_role_of_instance(f->found, client, f->error) ||
+    if (iam_role_of_instance(f->found, client, f->error))
+        return true;
+    return f->error->cause != CAUSE_TRANSIENT &&
            error_wrap(f->error,
                       "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or "
                       "add credentials=FILE to the URL (a file like ~/.aws/credentials)");

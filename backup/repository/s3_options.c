@@ -189,44 +189,56 @@ bool s3_defaults_load(struct s3_bucket *s3, const char *credentials_file, struct
 
 /* ---- credentials ---- */
 
-static bool credentials_fetch(struct s3_bucket *s3, struct credentials_origin *origin,
-                              bool *ret_are_new, struct error *error)
+static bool source_search(const struct identity_source *source, const struct token_client *client,
+                          struct credentials *ret_credentials, struct credentials_origin *origin,
+                          struct error *error)
 {
-    const struct bucket *b = &s3->base;
-    const struct endpoint amazon = amazon_endpoint("sts", s3->region);
+    const char *region = source->options[IDENTITY_REGION];
+    const struct endpoint amazon = amazon_endpoint("sts", region);
     const struct credentials_search search = {
-        .file = bucket_option(b, "credentials"),
-        .profile = bucket_option(b, "profile"),
-        .sts = { .client = &b->tokens,
-                 .endpoint = bucket_option(b, "sts") ?: amazon.text,
-                 .region = s3->region },
+        .file = source->options[IDENTITY_FILE],
+        .profile = source->options[IDENTITY_PROFILE],
+        .sts = { client, source->options[IDENTITY_STS] ?: amazon.text, region },
     };
-    struct credentials found;
-    bool ok = credentials_find(&found, &search, origin, error);
-    if (ok) {
-        *ret_are_new = strcmp(found.key_id, s3->credentials.key_id) != 0 ||
-                       strcmp(found.secret, s3->credentials.secret) != 0 ||
-                       strcmp(found.token, s3->credentials.token) != 0;
-        s3->credentials = found;
-    }
-    explicit_bzero(&found, sizeof found);
-    return ok;
+    return credentials_find(ret_credentials, &search, origin, error);
+}
+
+static bool source_fetch(const struct identity_source *source, const struct token_client *client,
+                         struct credentials *ret_credentials, struct error *error)
+{
+    return source_search(source, client, ret_credentials, nullptr, error);
+}
+
+static struct identity_source source_of(const struct bucket *b)
+{
+    return (struct identity_source){
+        .fetch = source_fetch,
+        .options = { [IDENTITY_FILE] = bucket_option(b, "credentials"),
+                     [IDENTITY_PROFILE] = bucket_option(b, "profile"),
+                     [IDENTITY_STS] = bucket_option(b, "sts"),
+                     [IDENTITY_REGION] = ((const struct s3_bucket *)b)->region },
+    };
 }
 
 /* Once a request may have been sent, the address stays, whatever becomes of the files. */
-bool s3_credentials_load(struct bucket *b, bool *ret_are_new, struct error *error)
+bool s3_identify(struct bucket *b, struct identity_source *source, struct error *error)
 {
-    struct s3_bucket *s3 = (struct s3_bucket *)b;
-    return (b->has_credentials || s3_defaults_load(s3, bucket_option(b, "credentials"), error)) &&
-           credentials_fetch(s3, NULL, ret_are_new, error);
+    if (!s3_defaults_load((struct s3_bucket *)b, bucket_option(b, "credentials"), error))
+        return false;
+    *source = source_of(b);
+    return true;
 }
 
 bool s3_credentials_export(struct bucket *b, struct portable *portable, struct error *error)
 {
     struct token *file = &portable->credentials;
     struct credentials_origin origin = { .profiles = buffer_text(file->text, sizeof file->text) };
-    bool are_new;
-    if (!credentials_fetch((struct s3_bucket *)b, &origin, &are_new, error))
+    const struct identity_source source = source_of(b);
+    const struct token_client client = { &b->base.is_cancelled, bucket_option(b, "ca"), true };
+    struct credentials found;
+    bool ok = source_search(&source, &client, &found, &origin, error);
+    explicit_bzero(&found, sizeof found);
+    if (!ok)
         return false;
     snprintf(portable->source, sizeof portable->source, "%s", origin.source);
     /* AWS_ENDPOINT_URL stands for STS too, which few of its users need. */

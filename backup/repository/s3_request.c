@@ -34,7 +34,9 @@ static void headers_add(const struct s3_bucket *s3, const struct bucket_call *ca
 {
     const struct bucket_md5 md5 = bucket_md5(call->body);
     const char *kms_key = bucket_option(&s3->base, "kms-key");
-    if (call->body.size > 0 && md5.text[0] != '\0')
+    if (call->has_wrong_digest)
+        bucket_header_add(r, "content-md5:AAAAAAAAAAAAAAAAAAAAAA==");
+    else if (call->body.size > 0 && md5.text[0] != '\0')
         bucket_header_add(r, "content-md5:%s", md5.text);
     bucket_header_add(r, "host:%s", s3->base.host);
     if (call->if_absent)
@@ -49,8 +51,8 @@ static void headers_add(const struct s3_bucket *s3, const struct bucket_call *ca
         bucket_header_add(r, "x-amz-object-lock-mode:COMPLIANCE");
         bucket_header_add(r, LOCK_HEADER ":%s", date_in(s3->lock_days).text);
     }
-    if (s3->credentials.token[0] != '\0')
-        bucket_header_add(r, "x-amz-security-token:%s", s3->credentials.token);
+    if (s3->base.credentials.token[0] != '\0')
+        bucket_header_add(r, "x-amz-security-token:%s", s3->base.credentials.token);
     if (call->put_id != NULL && kms_key != NULL) {
         bucket_header_add(r, "x-amz-server-side-encryption:aws:kms");
         bucket_header_add(r, "x-amz-server-side-encryption-aws-kms-key-id:%s", kms_key);
@@ -74,8 +76,8 @@ bool s3_request_make(struct bucket *b, const struct bucket_call *call,
                                                .headers = request->headers,
                                                .header_count = request->header_count,
                                                .body_hash = hash };
-    const struct sigv4_signer signer = { .key_id = s3->credentials.key_id,
-                                         .secret = s3->credentials.secret,
+    const struct sigv4_signer signer = { .key_id = s3->base.credentials.key_id,
+                                         .secret = s3->base.credentials.secret,
                                          .region = s3->region,
                                          .service = "s3",
                                          .time = now.text };
@@ -99,6 +101,7 @@ static enum repository_err err_of(long status, const char *code)
         { "OperationAborted", REPOSITORY_E_UNAVAILABLE },
         { "RequestTimeout", REPOSITORY_E_UNAVAILABLE },
         { "SlowDown", REPOSITORY_E_UNAVAILABLE },
+        { "NotImplemented", REPOSITORY_E_UNSUPPORTED },
         { "ExpiredToken", REPOSITORY_E_DENIED },
         { "InvalidToken", REPOSITORY_E_DENIED },
         { "TokenRefreshRequired", REPOSITORY_E_DENIED },
@@ -135,15 +138,15 @@ static bool is_about_request(const char *code)
     return true;
 }
 
-enum repository_err s3_refusal_read(struct bucket *b, const struct exchange_response *response)
+static enum repository_err refusal_of(struct bucket *b, const struct exchange_response *response,
+                                      const struct xml *xml)
 {
     struct s3_bucket *s3 = (struct s3_bucket *)b;
-    char code[64], message[256], region[sizeof s3->region];
-    xml_find(response->error, "Code", code, sizeof code);
-    xml_find(response->error, "Message", message, sizeof message);
-    xml_find(response->error, "Region", region, sizeof region);
+    const char *code = xml_text(xml, "Code"), *message = xml_text(xml, "Message");
+    const char *region = xml_text(xml, "Region");
     enum repository_err err = err_of(response->status, code);
     s3->is_refusal_lasting = is_about_request(code) && err != REPOSITORY_E_UNAVAILABLE;
+    s3->lacks_feature = strcmp(code, "NotImplemented") == 0;
     /* A redirect, or a signature for the wrong region. The retry goes to the right one. */
     if (response->status <= 400 &&
         s3_region_follow(s3, exchange_header(b->exchange, "x-amz-bucket-region") ?: region))
@@ -153,7 +156,8 @@ enum repository_err s3_refusal_read(struct bucket *b, const struct exchange_resp
         return FAIL(&b->why, err, "add the bucket's region to the URL as region=NAME (%s)",
                     message);
     /* The response to HEAD has no body that could say ExpiredToken. */
-    if (response->status == 400 && response->error.size == 0 && s3->credentials.token[0] != '\0')
+    if (response->status == 400 && response->error.size == 0 &&
+        s3->base.credentials.token[0] != '\0')
         err = REPOSITORY_E_DENIED;
     if (strcmp(code, "NoSuchBucket") == 0)
         return FAIL(&b->why, REPOSITORY_E_IO, "no such bucket; create it first");
@@ -162,14 +166,34 @@ enum repository_err s3_refusal_read(struct bucket *b, const struct exchange_resp
     return bucket_refusal(b, err, response->status, code, message);
 }
 
-bool s3_page_check(struct slice xml, const char *root, bool *ret_is_truncated)
+enum repository_err s3_refusal_read(struct bucket *b, const struct exchange_response *response)
 {
-    char text[8];
-    if (!slice_is_text(xml_root(xml), root) || xml_find(xml, "Error", text, sizeof text))
-        return false;
-    xml_find(xml, "IsTruncated", text, sizeof text);
+    struct xml xml = xml_parse(response->error);
+    enum repository_err err = refusal_of(b, response, &xml);
+    xml_done(&xml);
+    return err;
+}
+
+enum repository_err s3_page_check(struct bucket *b, const struct xml *xml, const char *root,
+                                  bool *ret_is_truncated)
+{
+    const char *text = xml_text(xml, "IsTruncated");
+    enum repository_err err = bucket_xml_check(b, xml, root);
     *ret_is_truncated = strcmp(text, "true") == 0;
-    return *ret_is_truncated || strcmp(text, "false") == 0;
+    return err != REPOSITORY_OK || *ret_is_truncated || strcmp(text, "false") == 0
+               ? err
+               : bucket_malformed(b);
+}
+
+bool s3_page_is_encoded(const struct xml *xml)
+{
+    return strcmp(xml_text(xml, "EncodingType"), "url") == 0;
+}
+
+void s3_key_decode(char *key)
+{
+    size_t size = url_decode(key, strlen(key));
+    key[memchr(key, '\0', size) == nullptr ? size : 0] = '\0';
 }
 
 /* The response to HEAD has no body that could say NoSuchKey, so a failure takes a GET to explain.

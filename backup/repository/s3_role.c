@@ -21,6 +21,7 @@ static bool text_copy(char *to, size_t size, const char *text)
 bool credentials_set(struct credentials *c, const char *key_id, const char *secret,
                      const char *token)
 {
+    c->lifetime_s = 0;
     return text_copy(c->key_id, sizeof c->key_id, key_id) && key_id[0] != '\0' &&
            text_copy(c->secret, sizeof c->secret, secret) && secret[0] != '\0' &&
            text_copy(c->token, sizeof c->token, token != NULL ? token : "");
@@ -28,131 +29,147 @@ bool credentials_set(struct credentials *c, const char *key_id, const char *secr
 
 /* ---- STS ---- */
 
-static bool xml_parse(struct credentials *c, struct slice xml)
+static bool endpoint_parse(const struct sts *sts, struct url *ret_url, struct error *error)
 {
-    struct credentials read;
-    xml_find(xml, "AccessKeyId", read.key_id, sizeof read.key_id);
-    xml_find(xml, "SecretAccessKey", read.secret, sizeof read.secret);
-    xml_find(xml, "SessionToken", read.token, sizeof read.token);
-    bool ok = read.token[0] != '\0' && credentials_set(c, read.key_id, read.secret, read.token);
-    explicit_bzero(&read, sizeof read);
-    return ok;
+    return url_parse(sts->endpoint, ret_url) ||
+           error_set(error, "the STS endpoint \"%.200s\" is not http://HOST or https://HOST",
+                     sts->endpoint);
 }
 
-struct sts_request {
-    char url[URL_BYTES];
-    struct token form;
-    char header_texts[TOKEN_BYTES_MAX];
-    const char *headers[TOKEN_HEADERS_MAX + 1];
-};
-
-/* `token` may be NULL. */
-static bool sts_request_make(struct sts_request *r, const struct sts *sts,
-                             const struct iam_role *role, const char *token, struct error *error)
+static void header_add(struct sts_headers *h, struct buffer *texts, const char *name,
+                       const char *value)
 {
-    struct buffer url = buffer_text(r->url, sizeof r->url);
-    struct buffer form = buffer_text(r->form.text, sizeof r->form.text);
-    if (!text_has_prefix(sts->endpoint, "https://") && !text_has_prefix(sts->endpoint, "http://"))
-        return error_set(error, "missing http:// or https:// in the STS endpoint \"%.200s\"",
-                         sts->endpoint);
-    buffer_add_text(&url, sts->endpoint);
-    if (strchr(strstr(r->url, "://") + 3, '/') == NULL)
-        buffer_add_byte(&url, '/');
-    url_query_add(&form, "Action", token != NULL ? "AssumeRoleWithWebIdentity" : "AssumeRole");
-    url_query_add(&form, "Version", "2011-06-15");
-    url_query_add(&form, "RoleArn", role->arn);
-    url_query_add(&form, "RoleSessionName", role->session != NULL ? role->session : "holdfast");
-    url_query_add_if_set(&form, "ExternalId", role->external_id);
-    url_query_add_if_set(&form, "DurationSeconds", role->duration_s);
-    url_query_add_if_set(&form, "WebIdentityToken", token);
-    r->headers[0] = NULL;
-    return (!url.has_overflowed && !form.has_overflowed) ||
-           error_set(error, "the request for the role %.200s is too long", role->arn);
+    h->headers[h->count++] = h->texts + texts->size;
+    buffer_add_format(texts, "%s%s%c", name, value, '\0');
 }
 
-static bool sts_request_sign(struct sts_request *r, const struct sts *sts,
-                             const struct credentials *c)
+bool sts_sign(struct sts_headers *h, const struct sts *sts, const struct credentials *c,
+              const struct sts_call *call, struct error *error)
 {
-    char hash[SIGV4_HASH_BYTES], authorization[SIGV4_AUTHORIZATION_BYTES];
+    char hash[SIGV4_HASH_BYTES], authorization[SIGV4_AUTHORIZATION_BYTES] = "";
     const struct sigv4_time now = sigv4_now();
-    const char *host = strstr(r->url, "://") + 3, *path = strchr(host, '/');
-    struct buffer texts = buffer_text(r->header_texts, sizeof r->header_texts);
-    size_t count = 0;
-    r->headers[count++] = r->header_texts;
-    buffer_add_format(&texts, "host:%.*s%c", (int)(path - host), host, '\0');
-    r->headers[count++] = r->header_texts + texts.size;
-    buffer_add_format(&texts, "x-amz-date:%s%c", now.text, '\0');
-    if (c->token[0] != '\0') {
-        r->headers[count++] = r->header_texts + texts.size;
-        buffer_add_format(&texts, "x-amz-security-token:%s%c", c->token, '\0');
-    }
+    struct buffer texts = buffer_text(h->texts, sizeof h->texts);
+    struct url url;
+    if (!endpoint_parse(sts, &url, error))
+        return false;
+    h->count = 0;
+    header_add(h, &texts, "host:", url.host);
+    header_add(h, &texts, "x-amz-date:", now.text);
+    if (c->token[0] != '\0')
+        header_add(h, &texts, "x-amz-security-token:", c->token);
+    if (call->header != nullptr)
+        header_add(h, &texts, call->header, "");
     const struct sigv4_request request = { .method = "POST",
-                                           .path = path,
-                                           .query = "",
-                                           .headers = r->headers,
-                                           .header_count = count,
+                                           .path = url.path,
+                                           .query = call->query,
+                                           .headers = h->headers,
+                                           .header_count = h->count,
                                            .body_hash = hash };
     const struct sigv4_signer signer = { .key_id = c->key_id,
                                          .secret = c->secret,
                                          .region = sts->region,
                                          .service = "sts",
                                          .time = now.text };
-    if (!sigv4_hash(slice_of_text(r->form.text), hash) ||
-        !sigv4_sign(&request, &signer, authorization))
-        return false;
-    r->headers[count++] = r->header_texts + texts.size;
-    r->headers[count] = NULL;
-    return buffer_add_format(&texts, "authorization:%s", authorization);
+    bool ok = !texts.has_overflowed && sigv4_hash(slice_of_text(call->body), hash) &&
+              sigv4_sign(&request, &signer, authorization);
+    header_add(h, &texts, "authorization:", authorization);
+    return (ok && !texts.has_overflowed) || error_set(error, "the request cannot be signed");
 }
 
-static bool sts_request_send(const struct sts_request *r, const struct sts *sts,
-                             const struct iam_role *role, struct credentials *c,
-                             struct error *error)
+/* `token` may be NULL. */
+static bool form_make(struct token *ret_form, const struct iam_role *role, const char *token,
+                      struct error *error)
 {
-    char code[64], message[400];
+    struct buffer form = buffer_text(ret_form->text, sizeof ret_form->text);
+    url_query_add(&form, "Action", token != NULL ? "AssumeRoleWithWebIdentity" : "AssumeRole");
+    url_query_add(&form, "Version", "2011-06-15");
+    url_query_add(&form, "RoleArn", role->arn);
+    url_query_add(&form, "RoleSessionName", role->session != NULL ? role->session : "holdfast");
+    url_query_add_if_set(&form, "ExternalId", role->external_id);
+    url_query_add_if_set(&form, "DurationSeconds", role->duration_s);
+    return url_query_add_if_set(&form, "WebIdentityToken", token) ||
+           error_set(error, "the request is too long");
+}
+
+static bool response_read(const struct xml *xml, struct credentials *c)
+{
+    const char *token = xml_text(xml, "SessionToken");
+    if (token[0] == '\0' ||
+        !credentials_set(c, xml_find(xml, "AccessKeyId"), xml_find(xml, "SecretAccessKey"), token))
+        return false;
+    c->lifetime_s = token_seconds_until(xml_text(xml, "Expiration"));
+    return true;
+}
+
+/* STS reports these two with status 400. */
+static void refusal_append(const struct xml *xml, struct error *error)
+{
+    const char *code = xml_find(xml, "Code");
+    if (code == nullptr)
+        return;
+    error_append(error, " (%.64s: %.400s)", code, xml_text(xml, "Message"));
+    if (text_has_prefix(code, "Throttling") || strcmp(code, "IDPCommunicationError") == 0)
+        error_because(error, CAUSE_TRANSIENT);
+}
+
+/* `h` may be NULL. */
+static bool form_send(const struct sts *sts, const struct token *form, const struct sts_headers *h,
+                      struct credentials *c, struct error *error)
+{
     struct token response;
-    const struct token_request request = {
-        .method = "POST", .url = r->url, .form = r->form.text, .form_headers = r->headers
-    };
-    bool ok =
-        token_fetch(sts->client, &request, &response) && xml_parse(c, slice_of_text(response.text));
+    struct url url;
+    struct token_request request = { .method = "POST", .url = sts->endpoint, .body = form->text };
+    if (!endpoint_parse(sts, &url, error))
+        return false;
+    if (h != nullptr) {
+        ASSERT(h->count <= TOKEN_HEADERS_MAX);
+        memcpy(request.headers, h->headers, h->count * sizeof *h->headers);
+    }
+    bool ok = token_fetch(sts->client, &request, &response, error);
+    struct xml xml = xml_parse(slice_of_text(response.text));
+    ok = ok && (response_read(&xml, c) || error_set(error, "%s returned none", sts->endpoint));
     if (!ok)
-        error_set(error, "%s returned no credentials for role %s", r->url, role->arn);
-    xml_find(slice_of_text(response.text), "Message", message, sizeof message);
-    if (!ok && xml_find(slice_of_text(response.text), "Code", code, sizeof code))
-        error_append(error, " (%s: %s)", code, message);
+        refusal_append(&xml, error);
+    xml_done(&xml);
     explicit_bzero(&response, sizeof response);
     return ok;
+}
+
+static bool role_fail(const char *name, struct error *error)
+{
+    return error_wrap(error, "no credentials for role %.200s", name);
 }
 
 bool iam_role_assume(struct credentials *credentials, const struct sts *sts,
                      const struct iam_role *role, struct error *error)
 {
-    struct sts_request r;
-    return sts_request_make(&r, sts, role, NULL, error) &&
-           (sts_request_sign(&r, sts, credentials) ||
-            error_set(error, "the request for the role %.200s cannot be signed", role->arn)) &&
-           sts_request_send(&r, sts, role, credentials, error);
+    struct token form;
+    struct sts_headers headers;
+    const struct sts_call call = { .query = "", .body = form.text };
+    return (form_make(&form, role, NULL, error) &&
+            sts_sign(&headers, sts, credentials, &call, error) &&
+            form_send(sts, &form, &headers, credentials, error)) ||
+           role_fail(role->arn, error);
 }
 
 bool iam_role_assume_with_token(struct credentials *ret_credentials, const struct sts *sts,
                                 const struct iam_role *role, const char *token_file,
                                 struct error *error)
 {
-    struct sts_request r;
-    struct token token;
-    return token_file_read(token_file, &token, error) &&
-           sts_request_make(&r, sts, role, token.text, error) &&
-           sts_request_send(&r, sts, role, ret_credentials, error);
+    struct token token, form;
+    return (token_file_read(token_file, &token, error) &&
+            form_make(&form, role, token.text, error) &&
+            form_send(sts, &form, nullptr, ret_credentials, error)) ||
+           role_fail(role->arn, error);
 }
 
 /* ---- containers and instances ---- */
 
 static bool metadata_fetch(const struct token_client *client, const char *method, const char *url,
-                           const char *header, struct token *ret_response)
+                           const char *header, struct token *ret_response, struct error *error)
 {
-    const struct token_request request = { .method = method, .url = url, .header = header };
-    return token_fetch(client, &request, ret_response);
+    const struct token_request request = { TOKEN_METADATA, method, url, .headers = { header } };
+    return token_fetch(client, &request, ret_response, error);
 }
 
 static bool json_parse(struct credentials *c, const char *text, bool is_from_process)
@@ -163,6 +180,8 @@ static bool json_parse(struct credentials *c, const char *text, bool is_from_pro
     bool ok = m != NULL && (is_from_process ? m->version == 1 : m->token[0] != '\0') &&
               credentials_set(c, m->accesskeyid, m->secretaccesskey,
                               is_from_process ? m->sessiontoken : m->token);
+    if (ok)
+        c->lifetime_s = token_seconds_until(m->expiration);
     arena_done(&arena);
     return ok;
 }
@@ -190,8 +209,11 @@ bool iam_role_of_container(struct credentials *c, const struct token_client *cli
         return false;
     secret = path != NULL ? token.text : secret;
     snprintf(header, sizeof header, "authorization:%s", secret != NULL ? secret : "");
-    return (metadata_fetch(client, "GET", url, secret != NULL ? header : NULL, &token) &&
-            json_parse(c, token.text, false)) ||
+    const struct token_request request = { TOKEN_LOCAL, "GET", url,
+                                           .headers = { secret != NULL ? header : NULL } };
+    if (!token_fetch(client, &request, &token, error))
+        return error_wrap(error, "no credentials for this container");
+    return json_parse(c, token.text, false) ||
            error_set(error, "%s returned no credentials for this container", url);
 }
 
@@ -208,59 +230,22 @@ bool iam_role_of_instance(struct credentials *c, const struct token_client *clie
     if (disabled != NULL && strcasecmp(disabled, "true") == 0)
         return error_set(error, "AWS_EC2_METADATA_DISABLED rules out the instance's role");
     snprintf(url, sizeof url, "%s/latest/api/token", endpoint);
-    if (!metadata_fetch(client, "PUT", url, "x-aws-ec2-metadata-token-ttl-seconds:300", &response))
-        return error_set(error, "no instance metadata service responds");
+    if (!metadata_fetch(client, "PUT", url, "x-aws-ec2-metadata-token-ttl-seconds:300", &response,
+                        error))
+        return error_wrap(error, "the instance metadata service");
     snprintf(header, sizeof header, "x-aws-ec2-metadata-token:%.512s", response.text);
     snprintf(url, sizeof url, "%s/%s", endpoint, path);
-    if (!metadata_fetch(client, "GET", url, header, &response))
-        return error_set(error,
-                         "this instance has no IAM role; attach one that has access to the bucket");
+    if (!metadata_fetch(client, "GET", url, header, &response, error))
+        return token_advise(error, "attach an IAM role with access to the bucket to this instance");
     snprintf(role, sizeof role, "%.*s", (int)strcspn(response.text, "\r\n"), response.text);
     snprintf(url, sizeof url, "%s/%s%s", endpoint, path, role);
-    return (metadata_fetch(client, "GET", url, header, &response) &&
-            json_parse(c, response.text, false)) ||
+    if (!metadata_fetch(client, "GET", url, header, &response, error))
+        return role_fail(role, error);
+    return json_parse(c, response.text, false) ||
            error_set(error, "%s returned no credentials for role %s", endpoint, role);
 }
 
 /* ---- credential_process ---- */
-
-/* Splits a line in place at white space, with the quotes and backslashes of a POSIX shell. */
-static bool words_split(char *line, const char *ret_words[PROCESS_WORDS_MAX + 1])
-{
-    size_t count = 0;
-    char *to = line, quote = '\0';
-    bool is_in_word = false;
-    for (const char *at = line; *at != '\0'; at++) {
-        if (quote == '\0' && (*at == ' ' || *at == '\t')) {
-            if (is_in_word)
-                *to++ = '\0';
-            is_in_word = false;
-            continue;
-        }
-        if (!is_in_word && count == PROCESS_WORDS_MAX)
-            return false;
-        if (!is_in_word)
-            ret_words[count++] = to;
-        is_in_word = true;
-        if (*at == '\\' && at[1] != '\0' &&
-            (quote == '\0' || (quote == '"' && strchr("\"\\", at[1]))))
-            *to++ = *++at;
-        else if (*at == quote)
-            quote = '\0';
-        else if (quote == '\0' && (*at == '"' || *at == '\''))
-            quote = *at;
-        else
-            *to++ = *at;
-    }
-    *to = '\0';
-    ret_words[count] = NULL;
-    return count > 0 && quote == '\0';
-}
-
-static bool output_add(void *owner, struct slice bytes)
-{
-    return buffer_add(owner, bytes);
-}
 
 bool credentials_of_process(struct credentials *ret_credentials, const char *command_line,
                             const atomic_bool *is_cancelled, struct error *error)
@@ -269,14 +254,9 @@ bool credentials_of_process(struct credentials *ret_credentials, const char *com
     const char *words[PROCESS_WORDS_MAX + 1];
     struct token json;
     struct buffer output = buffer_text(json.text, sizeof json.text);
-    if (!text_copy(line, sizeof line, command_line) || !words_split(line, words))
-        return error_set(error, "the command is too long, or lacks a closing quote");
-    const struct command command = { .arguments = words,
-                                     .input_fd = -1,
-                                     .output = output_add,
-                                     .owner = &output,
-                                     .is_cancelled = is_cancelled };
-    int status = command_run(&command, stderr_line);
+    if (!command_split(command_line, line, sizeof line, words, PROCESS_WORDS_MAX, error))
+        return false;
+    int status = command_capture(words, is_cancelled, &output, stderr_line);
     bool ok = status == 0 && json_parse(ret_credentials, json.text, true);
     explicit_bzero(&json, sizeof json);
     if (status != 0 && !output.has_overflowed)

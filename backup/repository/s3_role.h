@@ -1,19 +1,12 @@
 /* s3_role.h: obtains temporary credentials for S3, from STS, a metadata service or a program.
- * s3_credentials.h chooses among these. The credentials last for hours. Once they expire, the
- * server rejects them and the caller requests new ones.
+ * s3_credentials.h chooses among these.
  *
  * Thread:   any, provided that the environment is not modified; blocking, and cancellable.
- * Errors:   false, with a message in `error`. The credentials are then undefined. */
+ * Errors:   as in token.h. The credentials are then undefined. */
 #ifndef BACKUP_REPOSITORY_S3_ROLE_H
 #define BACKUP_REPOSITORY_S3_ROLE_H
 
 #include "backup/repository/token.h"
-
-struct credentials {
-    char key_id[160];
-    char secret[160];
-    char token[8192]; /* "": none */
-};
 
 /* `token` may be NULL. Returns false if another value is NULL or "", or if any is invalid. */
 bool credentials_set(struct credentials *ret_credentials, const char *key_id, const char *secret,
@@ -34,6 +27,23 @@ struct iam_role {
     const char *external_id;
     const char *duration_s;
 };
+
+/* The variable parts of a POST to STS. */
+struct sts_call {
+    const char *query; /* encoded and sorted; may be "" */
+    const char *body;
+    const char *header; /* one more to sign, which must sort after Amazon's; NULL: none */
+};
+
+struct sts_headers {
+    const char *headers[5]; /* "name:value"; the last is the authorization */
+    size_t count;
+    char texts[TOKEN_BYTES_MAX + 4096];
+};
+
+bool sts_sign(struct sts_headers *ret_headers, const struct sts *sts,
+              const struct credentials *credentials, const struct sts_call *call,
+              struct error *error) MUST_USE;
 
 /* Replaces the credentials with those of a role that they may assume. */
 bool iam_role_assume(struct credentials *credentials, const struct sts *sts,

@@ -3,8 +3,7 @@
  * ListObjectVersions returns the versions and delete markers of each key, newest first. The first
  * one that is not later than the view's time says what the key held then. A walk remembers only the
  * previous entry, so versions that an intruder has piled on a key cost a request per thousand, and
- * no memory. Keys are requested URL-encoded, because XML cannot carry all that an intruder may
- * choose. */
+ * no memory. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -27,7 +26,7 @@ enum entry_kind { ENTRY_VERSION, ENTRY_DELETE_MARKER, ENTRY_DIR };
 
 struct entry {
     enum entry_kind kind;
-    struct xml_element key, id;
+    const char *key, *id; /* in the page's `xml` */
     uint64_t stored_ms;
     uint64_t bytes;
     bool is_latest;
@@ -40,16 +39,15 @@ struct page {
     bool is_truncated;
     struct entry entries[PAGE_ENTRIES];
     size_t count;
-    uint8_t xml[PAGE_BYTES];
+    struct xml xml;
+    uint8_t body[PAGE_BYTES];
 };
 
 /* Parses "2026-12-21T04:01:02.345Z", whose fraction is optional. Returns 0 for anything else. */
-static uint64_t time_read(const struct xml_element *element)
+static uint64_t time_read(const char *text)
 {
-    char text[48];
     struct tm utc = { 0 };
-    const char *at =
-        xml_text(element, text, sizeof text) ? strptime(text, "%Y-%m-%dT%T", &utc) : NULL;
+    const char *at = strptime(text, "%Y-%m-%dT%T", &utc);
     if (at == NULL)
         return 0;
     time_t seconds = timegm(&utc);
@@ -61,19 +59,20 @@ static uint64_t time_read(const struct xml_element *element)
 }
 
 /* Returns true if the element completes the entry. */
-static bool entry_read(struct entry *entry, const struct xml_element *element)
+static bool entry_read(struct entry *entry, const struct xml_element *element, bool is_encoded)
 {
-    char number[32];
-    if (xml_is(element, "Key") || xml_is(element, "Prefix"))
-        entry->key = *element;
-    else if (xml_is(element, "VersionId"))
-        entry->id = *element;
+    if (xml_is(element, "Key") || xml_is(element, "Prefix")) {
+        if (is_encoded)
+            s3_key_decode(element->text);
+        entry->key = element->text;
+    } else if (xml_is(element, "VersionId"))
+        entry->id = element->text;
     else if (xml_is(element, "LastModified"))
-        entry->stored_ms = time_read(element);
+        entry->stored_ms = time_read(element->text);
     else if (xml_is(element, "IsLatest"))
-        entry->is_latest = slice_is_text(element->text, "true");
-    else if (xml_is(element, "Size") && xml_text(element, number, sizeof number))
-        entry->bytes = strtoull(number, NULL, 10);
+        entry->is_latest = strcmp(element->text, "true") == 0;
+    else if (xml_is(element, "Size"))
+        entry->bytes = strtoull(element->text, NULL, 10);
     entry->kind = xml_is(element, "DeleteMarker")     ? ENTRY_DELETE_MARKER
                   : xml_is(element, "CommonPrefixes") ? ENTRY_DIR
                                                       : ENTRY_VERSION;
@@ -85,7 +84,7 @@ static bool entry_read(struct entry *entry, const struct xml_element *element)
 static int entry_compare(const void *a, const void *b)
 {
     const struct entry *x = a, *y = b;
-    int order = slice_compare(x->key.text, y->key.text);
+    int order = strcmp(x->key, y->key);
     if (order != 0)
         return order;
     if (x->stored_ms != y->stored_ms)
@@ -95,38 +94,41 @@ static int entry_compare(const void *a, const void *b)
     return x->position < y->position ? -1 : x->position > y->position;
 }
 
-static void key_decode(struct page *page, struct slice *key)
+/* A marker that does not fit becomes "". */
+static void marker_copy(char *to, size_t size, const char *text)
 {
-    if (key->size > 0)
-        key->size = url_decode((char *)page->xml + (key->data - page->xml), key->size);
+    if ((size_t)snprintf(to, size, "%s", text) >= size)
+        to[0] = '\0';
 }
 
-static enum repository_err page_parse(struct page *page, struct slice xml, struct error *why)
+static enum repository_err page_read(struct bucket *b, struct slice body, void *owner)
 {
-    struct xml_element element = { 0 };
-    struct entry entry = { 0 };
-    char text[8];
+    struct page *page = owner;
+    const struct xml *xml = &page->xml;
     page->count = 0;
-    if (slice_is_text(xml_root(xml), "ListBucketResult"))
-        return FAIL(why, REPOSITORY_E_UNSUPPORTED, "the server does not list versions");
-    if (!s3_page_check(xml, "ListVersionsResult", &page->is_truncated))
-        return FAIL(why, REPOSITORY_E_IO, "the server sent an invalid listing");
-    xml_find(xml, "NextKeyMarker", page->key_marker, sizeof page->key_marker);
-    xml_find(xml, "NextVersionIdMarker", page->id_marker, sizeof page->id_marker);
-    bool is_encoded = xml_find(xml, "EncodingType", text, sizeof text) && strcmp(text, "url") == 0;
+    xml_done(&page->xml);
+    page->xml = xml_parse(body);
+    if (xml->state == XML_COMPLETE && strcmp(xml->root, "ListBucketResult") == 0)
+        return FAIL(&b->why, REPOSITORY_E_UNSUPPORTED, "the server does not list versions");
+    enum repository_err err = s3_page_check(b, xml, "ListVersionsResult", &page->is_truncated);
+    if (err != REPOSITORY_OK)
+        return err;
+    marker_copy(page->key_marker, sizeof page->key_marker, xml_text(xml, "NextKeyMarker"));
+    marker_copy(page->id_marker, sizeof page->id_marker, xml_text(xml, "NextVersionIdMarker"));
+    bool is_encoded = s3_page_is_encoded(xml);
     if (is_encoded)
         page->key_marker[url_decode(page->key_marker, strlen(page->key_marker))] = '\0';
     if (page->is_truncated && page->key_marker[0] == '\0')
-        return FAIL(why, REPOSITORY_E_IO, "the server sent a truncated listing without a marker");
-    while (xml_next(&xml, &element)) {
-        if (!entry_read(&entry, &element))
+        return FAIL(&b->why, REPOSITORY_E_IO,
+                    "the server sent a truncated listing without a marker");
+    struct entry entry = { .key = "", .id = "" };
+    for (struct xml_element element = {}; xml_next(xml, &element);) {
+        if (!entry_read(&entry, &element, is_encoded))
             continue;
         if (page->count == PAGE_ENTRIES || (entry.kind != ENTRY_DIR && entry.stored_ms == 0))
-            return FAIL(why, REPOSITORY_E_IO, "the server sent an invalid listing");
-        if (is_encoded)
-            key_decode(page, &entry.key.text);
+            return bucket_malformed(b);
         page->entries[page->count++] = entry;
-        entry = (struct entry){ .position = page->count };
+        entry = (struct entry){ .key = "", .id = "", .position = page->count };
     }
     qsort(page->entries, page->count, sizeof *page->entries, entry_compare);
     return REPOSITORY_OK;
@@ -155,9 +157,13 @@ static enum repository_err page_fetch(struct walk *w, struct page *page, int ent
     char query[3 * BUCKET_QUERY_BYTES_MAX];
     struct buffer parameters = buffer_text(query, sizeof query);
     struct bucket_response response;
-    const struct bucket_call call = {
-        .method = "GET", .key = "", .query = query, .to = page->xml, .capacity = PAGE_BYTES
-    };
+    const struct bucket_call call = { .method = "GET",
+                                      .key = "",
+                                      .query = query,
+                                      .to = page->body,
+                                      .capacity = PAGE_BYTES,
+                                      .read = page_read,
+                                      .owner = page };
     url_query_add_if_set(&parameters, "delimiter", w->lists_dirs ? "/" : "");
     url_query_add(&parameters, "encoding-type", "url");
     url_query_add_if_set(&parameters, "key-marker", page->key_marker);
@@ -166,15 +172,13 @@ static enum repository_err page_fetch(struct walk *w, struct page *page, int ent
     url_query_add_if_set(&parameters, "version-id-marker", page->id_marker);
     bool fits = url_query_add(&parameters, "versions", "");
     ASSERT(fits);
-    enum repository_err err = bucket_call(w->bucket, &call, &response);
     bool is_first = page->key_marker[0] == '\0';
-    bool is_refusal = (response.status / 100 == 4 || err == REPOSITORY_E_UNSUPPORTED) &&
-                      err != REPOSITORY_E_UNAVAILABLE &&
-                      ((struct s3_bucket *)w->bucket)->is_refusal_lasting;
-    if (err == REPOSITORY_OK) {
-        err = page_parse(page, slice_of(page->xml, response.size), &w->bucket->why);
-        is_refusal = err == REPOSITORY_E_UNSUPPORTED;
-    }
+    enum repository_err err = bucket_call(w->bucket, &call, &response);
+    bool is_refusal = response.status < 300
+                          ? err == REPOSITORY_E_UNSUPPORTED
+                          : (response.status / 100 == 4 || err == REPOSITORY_E_UNSUPPORTED) &&
+                                err != REPOSITORY_E_UNAVAILABLE &&
+                                ((struct s3_bucket *)w->bucket)->is_refusal_lasting;
     w->is_refused = is_first && is_refusal;
     return err == REPOSITORY_E_ABSENT || err == REPOSITORY_E_UNSUPPORTED ? REPOSITORY_E_IO : err;
 }
@@ -182,11 +186,10 @@ static enum repository_err page_fetch(struct walk *w, struct page *page, int ent
 /* Skips what was not requested, and the keys that cannot be ours. */
 static void entry_pass(struct walk *w, const struct entry *entry)
 {
-    char key[BUCKET_KEY_BYTES_MAX];
-    if ((entry->kind == ENTRY_DIR) != w->lists_dirs || !xml_text(&entry->key, key, sizeof key) ||
-        !text_has_prefix(key, w->bucket->prefix))
+    if ((entry->kind == ENTRY_DIR) != w->lists_dirs ||
+        !text_has_prefix(entry->key, w->bucket->prefix))
         return;
-    const char *name = key + strlen(w->bucket->prefix);
+    const char *name = entry->key + strlen(w->bucket->prefix);
     if (strlen(name) >= sizeof w->name || !text_has_prefix(name, w->prefix) ||
         strcmp(name, w->after) <= 0)
         return;
@@ -208,6 +211,7 @@ static enum repository_err walk_run(struct walk *w)
     snprintf(page->key_marker, sizeof page->key_marker, "%s",
              w->after[0] != '\0' ? bucket_key_of(w->bucket, w->after).text : "");
     page->id_marker[0] = '\0';
+    page->xml = (struct xml){};
     for (size_t pages = 0; w->err == REPOSITORY_OK && !w->is_stopped; pages++) {
         if (pages == PAGES_MAX)
             w->err = FAIL(&w->bucket->why, REPOSITORY_E_TOO_LARGE, "there are too many");
@@ -218,6 +222,7 @@ static enum repository_err walk_run(struct walk *w)
         if (w->err == REPOSITORY_OK && !page->is_truncated)
             break;
     }
+    xml_done(&page->xml);
     free(page);
     return w->err;
 }
@@ -326,7 +331,8 @@ static void lookup_take(struct walk *w, const struct entry *entry)
     w->is_stopped = !is_same || was_current(w, entry);
     if (!is_same || !w->is_stopped || entry->kind == ENTRY_DELETE_MARKER)
         return;
-    if (!xml_text(&entry->id, version->id, sizeof version->id) || version->id[0] == '\0') {
+    marker_copy(version->id, sizeof version->id, entry->id);
+    if (version->id[0] == '\0') {
         w->err = FAIL(&w->bucket->why, REPOSITORY_E_IO, "the server sent no valid version ID");
         return;
     }
@@ -391,6 +397,7 @@ static enum repository_err view_lock_days(struct repository *repository, uint32_
 
 const struct repository_kind s3_view_kind = {
     .close = bucket_close,
+    .pause = repository_sleep,
     .put_begin = view_put_begin,
     .get = view_get,
     .list = view_list,

@@ -1,7 +1,53 @@
 #include "backup/repository/url.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
+
+#include "backup/repository/curl.h"
+
+/* Returns false, and leaves "", if the URL lacks that part or it does not fit. */
+static bool part_get(CURLU *url, CURLUPart part, char *to, size_t size)
+{
+    char *text = nullptr;
+    bool ok = curl_library()->url_get(url, part, &text, CURLU_DEFAULT_PORT) == CURLUE_OK &&
+              (size_t)snprintf(to, size, "%s", text) < size;
+    if (!ok)
+        to[0] = '\0';
+    curl_library()->free(text);
+    return ok;
+}
+
+static bool parts_get(CURLU *url, struct url *ret_url)
+{
+    char scheme[8], port[8], extra[1024];
+    if (!part_get(url, CURLUPART_SCHEME, scheme, sizeof scheme) ||
+        !part_get(url, CURLUPART_HOST, ret_url->name, sizeof ret_url->name) ||
+        !part_get(url, CURLUPART_PORT, port, sizeof port))
+        return false;
+    part_get(url, CURLUPART_PATH, ret_url->path, sizeof ret_url->path);
+    ret_url->has_extras = part_get(url, CURLUPART_USER, extra, sizeof extra) ||
+                          part_get(url, CURLUPART_QUERY, extra, sizeof extra);
+    ret_url->is_secure = strcmp(scheme, "https") == 0;
+    ret_url->port = (uint16_t)strtoul(port, nullptr, 10);
+    struct buffer host = buffer_text(ret_url->host, sizeof ret_url->host);
+    buffer_add_text(&host, ret_url->name);
+    if (ret_url->port != (ret_url->is_secure ? 443 : 80))
+        buffer_add_format(&host, ":%u", ret_url->port);
+    return ret_url->is_secure || strcmp(scheme, "http") == 0;
+}
+
+bool url_parse(const char *text, struct url *ret_url)
+{
+    const struct curl_library *curl = curl_library();
+    CURLU *url = curl != nullptr ? curl->url() : nullptr;
+    if (url == nullptr)
+        return false;
+    bool ok = curl->url_set(url, CURLUPART_URL, text, CURLU_PATH_AS_IS) == CURLUE_OK &&
+              parts_get(url, ret_url);
+    curl->url_cleanup(url);
+    return ok;
+}
 
 bool url_encode(struct buffer *out, const char *text, const char *also)
 {

@@ -1,129 +1,148 @@
 #include "backup/repository/xml.h"
 
-#include "base/buffer.h"
+#include <ctype.h>
+#include <expat.h>
+#include <stdckdint.h>
+#include <stdio.h>
+#include <stdlib.h>
 
-constexpr size_t DEPTH_MAX = 16;
+#include "base/number.h"
 
-/* Consumes the next tag, which is returned without its brackets, and the text before it. */
-static bool tag_next(struct slice *rest, struct slice *ret_text, struct slice *ret_tag)
+constexpr size_t PARSER_BYTES_MAX = 4 << 20;
+constexpr size_t PIECE_BYTES = 64 << 10; /* expat copies what it is given */
+
+/* ---- expat's memory ---- */
+
+/* expat remembers every distinct name, and its allocator takes no context. It reuses its memory
+ * rather than freeing it, so the sum of all requests will do as a measure. */
+static thread_local size_t budget_bytes;
+
+static void *budget_realloc(void *old, size_t size)
 {
-    const uint8_t *open = rest->size > 0 ? memchr(rest->data, '<', rest->size) : NULL;
-    if (open == NULL)
+    size_t left;
+    if (ckd_sub(&left, budget_bytes, size))
+        return nullptr;
+    budget_bytes = left;
+    return realloc(old, size);
+}
+
+static void *budget_malloc(size_t size)
+{
+    return budget_realloc(nullptr, size);
+}
+
+/* ---- parsing ---- */
+
+/* An element is stored as its text, a NUL, SEPARATOR, its name and a NUL. No XML text can contain
+ * the separator, so it marks the name even after the text has been shortened. */
+constexpr char SEPARATOR = '\1';
+
+struct reader {
+    XML_Parser parser;
+    struct xml *xml;
+    size_t text_at; /* where the text since the last tag begins */
+};
+
+static void on_start(void *owner, const char *name, const char **)
+{
+    struct reader *r = owner;
+    if (r->xml->root[0] == '\0')
+        snprintf(r->xml->root, sizeof r->xml->root, "%s", name);
+    if (!r->xml->elements.has_overflowed)
+        buffer_truncate(&r->xml->elements, r->text_at);
+}
+
+static void on_text(void *owner, const char *text, int size)
+{
+    buffer_add(&((struct reader *)owner)->xml->elements, slice_of(text, (size_t)size));
+}
+
+static void on_end(void *owner, const char *name)
+{
+    struct reader *r = owner;
+    struct buffer *elements = &r->xml->elements;
+    buffer_add_byte(elements, '\0');
+    buffer_add_byte(elements, SEPARATOR);
+    if (buffer_add(elements, slice_of(name, strlen(name) + 1)))
+        r->text_at = elements->size;
+}
+
+static void on_doctype(void *owner, const char *, const char *, const char *, int)
+{
+    XML_StopParser(((struct reader *)owner)->parser, XML_FALSE);
+}
+
+static enum xml_state pieces_parse(XML_Parser parser, struct slice text)
+{
+    for (size_t at = 0; at < text.size; at += PIECE_BYTES)
+        if (XML_Parse(parser, (const char *)text.data + at,
+                      (int)min_u64(PIECE_BYTES, text.size - at), XML_FALSE) != XML_STATUS_OK)
+            return XML_INVALID;
+    if (XML_Parse(parser, "", 0, XML_TRUE) == XML_STATUS_OK)
+        return XML_COMPLETE;
+    enum XML_Error why = XML_GetErrorCode(parser);
+    return why == XML_ERROR_NO_ELEMENTS || why == XML_ERROR_UNCLOSED_TOKEN ||
+                   why == XML_ERROR_PARTIAL_CHAR
+               ? XML_CUT_OFF
+               : XML_INVALID;
+}
+
+struct xml xml_parse(struct slice text)
+{
+    static const XML_Memory_Handling_Suite memory = { budget_malloc, budget_realloc, free };
+    while (text.size > 0 && isspace(text.data[0])) /* servers send it to keep a connection open */
+        text = slice_of(text.data + 1, text.size - 1);
+    struct xml xml = { .elements = buffer_growable(text.size) };
+    budget_bytes = PARSER_BYTES_MAX;
+    struct reader r = { .parser = XML_ParserCreate_MM("UTF-8", &memory, nullptr), .xml = &xml };
+    if (r.parser == nullptr)
+        return xml;
+    XML_SetUserData(r.parser, &r);
+    XML_SetElementHandler(r.parser, on_start, on_end);
+    XML_SetCharacterDataHandler(r.parser, on_text);
+    XML_SetStartDoctypeDeclHandler(r.parser, on_doctype);
+    xml.state = pieces_parse(r.parser, text);
+    XML_ParserFree(r.parser);
+    if (xml.elements.has_overflowed)
+        xml.state = XML_INVALID;
+    buffer_truncate(&xml.elements, r.text_at);
+    return xml;
+}
+
+void xml_done(struct xml *xml)
+{
+    if (xml->elements.size > 0)
+        explicit_bzero(xml->elements.data, xml->elements.size); /* it may hold credentials */
+    buffer_done(&xml->elements);
+}
+
+/* ---- reading ---- */
+
+bool xml_next(const struct xml *xml, struct xml_element *element)
+{
+    size_t left = xml->elements.size - element->end;
+    if (left == 0)
         return false;
-    const uint8_t *end = rest->data + rest->size;
-    const uint8_t *close = memchr(open, '>', (size_t)(end - open));
-    if (close == NULL)
-        return false;
-    *ret_text = slice_of(rest->data, (size_t)(open - rest->data));
-    *ret_tag = slice_of(open + 1, (size_t)(close - open - 1));
-    *rest = slice_of(close + 1, (size_t)(end - close - 1));
+    element->text = (char *)xml->elements.data + element->end;
+    element->name = (const char *)memchr(element->text, SEPARATOR, left) + 1;
+    element->end += (size_t)(element->name - element->text) + strlen(element->name) + 1;
     return true;
-}
-
-/* Only closing and self-closing tags yield an element; all others are skipped. */
-bool xml_next(struct slice *rest, struct xml_element *ret_element)
-{
-    struct slice text, tag;
-    while (tag_next(rest, &text, &tag)) {
-        if (tag.size > 1 && tag.data[0] == '/') {
-            *ret_element = (struct xml_element){ slice_of(tag.data + 1, tag.size - 1), text };
-            return true;
-        }
-        if (tag.size > 1 && tag.data[tag.size - 1] == '/') {
-            *ret_element = (struct xml_element){ slice_of(tag.data, tag.size - 1), { 0 } };
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Includes the bytes of the byte order mark, with which Azure begins. */
-static bool is_blank(struct slice text)
-{
-    for (size_t i = 0; i < text.size; i++)
-        if (text.data[i] == '\0' || strchr(" \t\r\n\xef\xbb\xbf", text.data[i]) == nullptr)
-            return false;
-    return true;
-}
-
-static struct slice name_of(struct slice tag)
-{
-    size_t size = 0;
-    while (size < tag.size && strchr(" \t\r\n/", tag.data[size]) == nullptr)
-        size++;
-    return slice_of(tag.data, size);
-}
-
-struct slice xml_root(struct slice xml)
-{
-    const struct slice none = { 0 };
-    struct slice open[DEPTH_MAX], root = none, text, tag;
-    size_t depth = 0;
-    while (tag_next(&xml, &text, &tag)) {
-        if (tag.size == 0 || (depth == 0 && !is_blank(text)))
-            return none;
-        if (tag.data[0] == '?' || tag.data[0] == '!')
-            continue;
-        if (tag.data[0] == '/') {
-            if (depth == 0 ||
-                !slice_equal(open[--depth], name_of(slice_of(tag.data + 1, tag.size - 1))))
-                return none;
-            continue;
-        }
-        if (depth == DEPTH_MAX || (depth == 0 && root.size > 0))
-            return none;
-        open[depth] = name_of(tag);
-        root = open[0];
-        depth += tag.data[tag.size - 1] != '/';
-    }
-    return depth == 0 && is_blank(xml) ? root : none;
 }
 
 bool xml_is(const struct xml_element *element, const char *name)
 {
-    return slice_is_text(element->name, name);
+    return strcmp(element->name, name) == 0;
 }
 
-/* Returns the length of the entity at the start of `text`, or 0 if there is none. */
-static size_t entity_read(struct slice text, char *ret_byte)
+const char *xml_find(const struct xml *xml, const char *name)
 {
-    static const struct {
-        const char *name;
-        char byte;
-    } entities[] = { { "&amp;", '&' },   { "&lt;", '<' },  { "&gt;", '>' },  { "&quot;", '"' },
-                     { "&apos;", '\'' }, { "&#34;", '"' }, { "&#39;", '\'' } };
-    for (size_t i = 0; i < sizeof entities / sizeof entities[0]; i++) {
-        size_t size = strlen(entities[i].name);
-        if (text.size >= size && memcmp(text.data, entities[i].name, size) == 0) {
-            *ret_byte = entities[i].byte;
-            return size;
-        }
-    }
-    return 0;
+    for (struct xml_element element = {}; xml_next(xml, &element);)
+        if (xml_is(&element, name))
+            return element.text;
+    return nullptr;
 }
 
-bool xml_text(const struct xml_element *element, char *to, size_t size)
+const char *xml_text(const struct xml *xml, const char *name)
 {
-    struct slice text = element->text;
-    struct buffer out = buffer_text(to, size);
-    while (text.size > 0) {
-        char byte = (char)text.data[0];
-        size_t taken = entity_read(text, &byte);
-        taken = taken > 0 ? taken : 1;
-        if (!buffer_add_byte(&out, (uint8_t)byte))
-            return false;
-        text = slice_of(text.data + taken, text.size - taken);
-    }
-    return true;
-}
-
-bool xml_find(struct slice xml, const char *name, char *to, size_t size)
-{
-    struct xml_element element;
-    bool is_found = false;
-    while (!is_found && xml_next(&xml, &element))
-        is_found = xml_is(&element, name);
-    if (!is_found || !xml_text(&element, to, size))
-        to[0] = '\0';
-    return is_found;
+    return xml_find(xml, name) ?: "";
 }

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "backup/format/heartbeat.h"
+#include "backup/repository/patience.h"
 #include "backup/repository/probe.h"
 #include "backup/restore/directory.h"
 #include "backup/restore/fallback.h"
@@ -17,6 +18,7 @@ struct copy {
     const struct initial_copy_options *options;
     struct loop *loop; /* private: no clients are served yet, so its jobs need not yield */
     struct repository *handles[WORKER_POOL_HANDLES_MAX];
+    struct patience patience;
     struct catalog catalog;
     struct plan plan;
     bool is_fork; /* the log is replayed too */
@@ -87,6 +89,8 @@ static bool directory_make(struct copy *s)
     };
     struct directory d;
     struct raft_pos applied;
+    s->patience = patience_logged(); /* from here on, a failure would waste a download */
+    patience_set(s->handles, WORKER_POOL_HANDLES_MAX, &s->patience);
     directory_open_copy(&d, &options, s->catalog.timeline.id.cluster_id, s->error);
     bool ok = directory_begin(&d) && store_make(s, &d, &applied) && directory_finish(&d, applied);
     directory_done(&d);

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/repository/patience.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
 
@@ -64,8 +65,11 @@ bool staged_restore_build(const struct options *flags,
         catalog_open(&catalog, handles[0], cluster, "", error) &&
         plan_make(&catalog, &latest, &plan, error) &&
         plan_check_repeatable(&catalog, &plan, error) &&
-        catalog_bump_find(&catalog, plan.base, SUCCESSION_REVISION_BUMP, &options.bump_revisions) &&
-        recovery_run(&options, ret_result, error);
+        catalog_bump_find(&catalog, plan.base, SUCCESSION_REVISION_BUMP, &options.bump_revisions);
+    struct patience patience = patience_logged();
+    patience_set(handles, WORKER_POOL_HANDLES_MAX, &patience);
+    ok = ok && recovery_run(&options, ret_result, error);
+    patience_set(handles, WORKER_POOL_HANDLES_MAX, nullptr); /* they also watch for signs of life */
     if (ok)
         plan_warn(&catalog, &plan, on_warning, NULL);
     if (ok && error_is_set(&catalog.fallback))

@@ -23,15 +23,12 @@ static void s3_run(struct slice input)
 {
     profiles_run(input, S3_PROFILE_CONFIG);
     profiles_run(input, S3_PROFILE_CREDENTIALS);
-    ASSERT(xml_root(input).size <= input.size);
-    char text[16];
-    struct slice rest = input;
-    struct xml_element element;
-    while (xml_next(&rest, &element)) {
-        ASSERT(rest.size < input.size);
-        IGNORE(xml_text(&element, text, sizeof text), "any");
-        ASSERT(strlen(text) < sizeof text);
-    }
+    struct xml xml = xml_parse(input);
+    for (struct xml_element element = {}; xml_next(&xml, &element);)
+        ASSERT(element.name[0] != '\0' && element.end <= input.size);
+    ASSERT(xml.state != XML_COMPLETE || xml_find(&xml, xml.root) ||
+           strlen(xml.root) == sizeof xml.root - 1);
+    xml_done(&xml);
 }
 
 static void s3_seeds(fuzz_seed_fn *add, void *owner)

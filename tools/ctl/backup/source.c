@@ -15,6 +15,7 @@
 #include "backup/restore/snapshot_restore.h"
 #include "backup/restore/time_spec.h"
 #include "backup/restore/trust.h"
+#include "base/duration.h"
 #include "base/number.h"
 #include "rpc/loop/loop.h"
 #include "tools/ctl/backup/time_note.h"
@@ -23,6 +24,9 @@ const struct flag source_repository_flag =
     FLAG("repository", FLAG_TEXT, "", "repository URL, as in holdfastd --backup-repository");
 const struct flag source_repository_time_flag =
     FLAG("repository-time", FLAG_TEXT, "", "read a versioned S3 bucket as it was at this time");
+const struct flag source_timeout_flag =
+    FLAG("repository-timeout", FLAG_DURATION, "5m",
+         "how long to wait for a repository that is unavailable or throttles", .max = UINT64_MAX);
 const struct flag source_cluster_flag =
     FLAG("cluster", FLAG_TEXT, "", "cluster ID, if the repository holds several clusters");
 const struct flag source_timeline_flag =
@@ -66,6 +70,18 @@ static bool handles_rewind(struct source *s, struct ctl_error *ret_error)
     return true;
 }
 
+/* Runs on a worker's thread, so it leaves the progress bar's state alone, and overwrites its line.
+ */
+static void on_wait(void *owner, const char *why, uint64_t left_ms)
+{
+    const struct source *s = owner;
+    char left[DURATION_TEXT_BYTES];
+    duration_format(left, (left_ms + 999) / 1000 * 1'000'000'000);
+    fprintf(s->ctl->errors, "%sWaiting up to %s for the repository: %s\n",
+            s->progress.is_shown ? "\r\x1b[K" : "", left, why);
+    fflush(s->ctl->errors);
+}
+
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
 {
     *s = (struct source){ .ctl = ctl };
@@ -83,6 +99,10 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
                                   keys[0] != '\0' ? &s->keys : NULL, &s->error))
         return fail(s, ret_error);
     s->repository = s->handles[0];
+    s->patience.limit_ms = ctl_flag_ms(&ctl->args, &source_timeout_flag);
+    s->patience.on_wait = on_wait;
+    s->patience.owner = s;
+    patience_set(s->handles, REDO_HANDLES_MAX, &s->patience);
     if (!handles_rewind(s, ret_error))
         return false;
     if (!ctl_flag_bool(&ctl->args, &source_allow_unverified_flag) &&

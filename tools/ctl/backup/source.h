@@ -5,6 +5,7 @@
 #ifndef TOOLS_CTL_BACKUP_SOURCE_H
 #define TOOLS_CTL_BACKUP_SOURCE_H
 
+#include "backup/repository/patience.h"
 #include "backup/restore/directory.h"
 #include "backup/restore/redo.h"
 #include "backup/restore/verify.h"
@@ -15,12 +16,13 @@
 #include "tools/ctl/cli/run.h"
 
 extern const struct flag source_repository_flag, source_cluster_flag, source_timeline_flag,
-    source_keys_flag, source_allow_unverified_flag, source_window_flag, source_repository_time_flag;
+    source_keys_flag, source_allow_unverified_flag, source_window_flag, source_repository_time_flag,
+    source_timeout_flag;
 
 /* The flags that source_open reads, for CTL_COMMAND_FLAGS. */
 #define SOURCE_FLAGS                                                                         \
     &source_repository_flag, &source_cluster_flag, &source_timeline_flag, &source_keys_flag, \
-        &source_allow_unverified_flag
+        &source_allow_unverified_flag, &source_timeout_flag
 
 /* Those of a command that also works on a view of an earlier time (repository_rewind). */
 #define SOURCE_REWIND_FLAGS SOURCE_FLAGS, &source_repository_time_flag
@@ -32,6 +34,7 @@ struct source {
     struct loop *loop;
     struct repository *handles[REDO_HANDLES_MAX];
     struct repository *repository; /* handles[0] */
+    struct patience patience;
     struct backup_keys keys;
     struct catalog catalog;
     struct ctl_progress progress;

@@ -190,6 +190,7 @@ static enum ctl_exit backup_status_run(struct ctl *ctl)
     size_t problems = 0;
     uint64_t old_index = 0;
     struct output o = output_begin(ctl);
+    ctl_flag_default(&ctl->args, &source_timeout_flag, "0s"); /* an outage is a status too */
     bool ok = source_open(&s, ctl, &error) &&
               source_extend_recent(&s, RETENTION_DEFAULT.window_ms, &old_index, &error);
     if (ok) {
@@ -214,5 +215,7 @@ const struct ctl_command ctl_backup_status_command = {
     .examples = "holdfastctl backup status --repository s3://bucket/prefix --keys recovery.key",
     .has_json = true,
     .run = backup_status_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_REWIND_FLAGS),
+    .flags = CTL_COMMAND_FLAGS(&source_repository_flag, &source_cluster_flag, &source_timeline_flag,
+                               &source_keys_flag, &source_allow_unverified_flag,
+                               &source_repository_time_flag),
 };

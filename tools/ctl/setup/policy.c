@@ -94,8 +94,9 @@ static const char *reading(const struct place *p, const char *actions)
                       statement(p, "Allow", actions, EVERYTHING, NULL));
 }
 
-/* A PUT overwrites, so on AWS it needs If-None-Match. The requests that begin a multipart upload
- * and send its parts cannot carry that header, but create no object. MinIO rejects both keys. */
+/* A PUT overwrites, so on AWS it needs If-None-Match. After a rollback to 1.0.0-rc.2, members
+ * need multipart uploads, whose first requests cannot carry that header, but create no object.
+ * MinIO rejects both keys. */
 static const char *creating(const struct place *p, const char *names)
 {
     const char *others =

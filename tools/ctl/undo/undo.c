@@ -448,5 +448,5 @@ const struct ctl_command ctl_undo_command = {
                                &restore_detach_leases_flag, &with_created_flag, &with_repairs_flag,
                                &split_flag, &restore_dry_run_flag, &ctl_yes_flag, &dismiss_flag,
                                &source_repository_flag, &source_cluster_flag, &source_keys_flag,
-                               &source_allow_unverified_flag),
+                               &source_allow_unverified_flag, &source_timeout_flag),
 };

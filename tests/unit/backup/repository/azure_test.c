@@ -6,10 +6,13 @@
 
 #include "backup/repository/repository.h"
 #include "tests/support/http_script.h"
+#include "tests/support/no_cloud.h"
 
 #define REFUSAL(status, code) status " No\r\nx-ms-error-code: " code
 
 static struct repository *repository;
+
+TestSuite(repository_azure, .init = no_cloud_environment);
 
 static void begin(const struct http_step *steps)
 {
@@ -102,7 +105,6 @@ Test(repository_azure, a_listing_continues_after_an_empty_page)
         { PAGE(BLOB("a/1", "") BLOB("a/2", ""), "<NextMarker />"), REPOSITORY_OK, 5 },
         { PAGE(BLOB("a/2", "<ResourceType>directory</ResourceType>"), ""), REPOSITORY_E_IO, 0 },
         { "<html>A proxy's page</html>", REPOSITORY_E_IO, 0 },
-        { "<EnumerationResults><Blobs>" BLOB("a/2", ""), REPOSITORY_E_IO, 0 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct http_step steps[] = {
@@ -121,13 +123,25 @@ Test(repository_azure, a_listing_continues_after_an_empty_page)
     }
 }
 
+Test(repository_azure, a_page_that_breaks_off_is_requested_again)
+{
+    static const struct http_step steps[3] = {
+        { { "comp=list" }, "200 OK", .body = "<EnumerationResults><Blobs>" BLOB("a/1", "") },
+        { { "comp=list" }, "200 OK", .body = PAGE(BLOB("a/2", ""), "") },
+    };
+    uint64_t bytes = 0;
+    begin(steps);
+    end(repository_list(repository, "", "", on_entry, &bytes), REPOSITORY_OK);
+    cr_assert_eq(bytes, 5);
+}
+
 Test(repository_azure, explains_a_missing_account_and_an_account_key)
 {
     struct error error;
     cr_assert_eq(repository_open(&repository, "azblob://box/a", &error), REPOSITORY_E_URL);
     cr_assert_not_null(strstr(error.message, "account=NAME"));
     setenv("AZURE_STORAGE_SAS_TOKEN", "Eby8vdM02xNOcqFl==", 1);
-    cr_assert_eq(repository_open(&repository, "azblob://box/a?account=mine", &error),
+    cr_assert_eq(repository_open(&repository, "azblob://box/a?endpoint=http://127.0.0.1:1", &error),
                  REPOSITORY_OK);
     cr_assert_eq(put(), REPOSITORY_E_DENIED);
     cr_assert_not_null(strstr(repository_error(repository), "not a shared access signature"));

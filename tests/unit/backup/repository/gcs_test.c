@@ -6,6 +6,7 @@
 
 #include "backup/repository/bucket.h"
 #include "tests/support/http_script.h"
+#include "tests/support/no_cloud.h"
 
 #define TOKEN(text)                                                                         \
     {                                                                                       \
@@ -20,13 +21,14 @@
 
 static struct repository *repository;
 
+TestSuite(repository_gcs, .init = no_cloud_environment);
+
 static void begin(const struct http_step *steps)
 {
     char host[32], url[128];
     struct error error;
     snprintf(host, sizeof host, "127.0.0.1:%d", http_script_begin(steps));
     snprintf(url, sizeof url, "gs://my_bucket/a?endpoint=http://%s", host);
-    unsetenv("GOOGLE_APPLICATION_CREDENTIALS");
     setenv("GCE_METADATA_HOST", host, 1);
     cr_assert_eq(repository_open(&repository, url, &error), REPOSITORY_OK);
 }
@@ -57,7 +59,7 @@ Test(repository_gcs, an_expired_token_is_replaced)
                         "&ifGenerationMatch=0 HTTP",
                         "authorization:Bearer new\r\n" },
           .response = "200 OK",
-          .body = "{}" },
+          .body = "{\"name\":\"a/x=1\"}" },
         { .expected = { 0 } },
     };
     begin(steps);
@@ -79,25 +81,29 @@ Test(repository_gcs, another_writers_object_is_not_ours_after_a_lost_response)
     end(put(1), REPOSITORY_E_EXISTS);
 }
 
-Test(repository_gcs, a_resumable_upload_sends_what_the_service_has_not_kept)
+Test(repository_gcs, a_denial_is_not_final_while_the_token_service_is_busy)
 {
-    static const struct http_step steps[] = {
-        TOKEN("t"),
-        { .expected = { "uploadType=resumable&name=a%2Fx%3D1&ifGenerationMatch=0 HTTP" },
-          .response = "200 OK\r\nLocation: https://elsewhere/o?upload_id=7" },
-        { .expected = { "PUT /upload/storage/v1/b/my_bucket/o?upload_id=7 HTTP",
-                        "content-range:bytes 0-8388607/*" },
-          .response = "308 Resume\r\nRange: bytes=0-8126463" },
-        { .expected = { "content-range:bytes 8126464-8388607/*" },
-          .response = "308 Resume\r\nRange: bytes=0-8388607" },
-        { .expected = { "content-range:bytes 8388608-8388608/8388609" },
-          .response = "412 Failed",
-          .body = ERROR("conditionNotMet") },
-        { .expected = { "DELETE", "upload_id=7" }, .response = "499 Cancelled" },
-        { .expected = { 0 } },
+    static const struct http_step steps[7] = {
+        TOKEN("old"),
+        { { "Bearer old" }, .response = "401 Unauthorized" },
+        { { "/token" }, .response = "503 Busy" },
+        { { "Bearer old" }, .response = "401 Unauthorized" },
+        TOKEN("new"),
+        { { "Bearer new" }, .response = "204 No Content" },
     };
     begin(steps);
-    end(put(BUCKET_PART_BYTES + 1), REPOSITORY_E_EXISTS);
+    end(repository_remove(repository, "x"), REPOSITORY_OK);
+}
+
+Test(repository_gcs, an_error_with_status_200_does_not_confirm_a_put)
+{
+    static const struct http_step steps[4] = {
+        TOKEN("t"),
+        { { "POST" }, "200 OK", .body = ERROR("backendError") },
+        { { "POST" }, .response = "507 Full" },
+    };
+    begin(steps);
+    end(put(1), REPOSITORY_E_UNAVAILABLE);
 }
 
 Test(repository_gcs, an_object_that_may_not_be_replaced_exists)
@@ -151,6 +157,8 @@ Test(repository_gcs, a_listing_starts_in_the_middle_and_must_be_complete)
           .response = "200 OK",
           .body = "{\"nextPageToken\":\"x=\"}" },
         { .expected = { "&pageToken=x%3D&" }, .response = "200 OK", .body = "{\"items\":[" },
+        { .expected = { "&pageToken=x%3D&" }, .response = "200 OK", .body = ERROR("backendError") },
+        { .expected = { "&pageToken=x%3D&" }, .response = "200 OK", .body = "<html>" },
         { .expected = { 0 } },
     };
     begin(steps);
@@ -165,7 +173,6 @@ Test(repository_gcs, other_json_is_no_empty_listing)
     } rows[] = {
         { "{}\n", REPOSITORY_OK },
         { "{\"kind\":\"storage#objects\"}", REPOSITORY_OK },
-        { ERROR("backendError"), REPOSITORY_E_IO },
         { "{\"status\":\"ok\"}", REPOSITORY_E_IO },
         { nullptr, REPOSITORY_E_IO },
     };
@@ -181,7 +188,7 @@ Test(repository_gcs, a_bare_404_needs_the_metadata_to_confirm_it)
 {
     const struct http_step bare = { { "alt=media" }, "404 No", .body = "Not Found" };
     const struct {
-        struct http_step steps[4];
+        struct http_step steps[5];
         enum repository_err err;
     } rows[] = {
         { { TOKEN("t"), { { "alt=media" }, "404 No", .body = "No such object: my_bucket/a/x" } },
@@ -189,7 +196,10 @@ Test(repository_gcs, a_bare_404_needs_the_metadata_to_confirm_it)
         { { TOKEN("t"), bare, { { "x HTTP" }, "404 No", .body = NOT_FOUND } },
           REPOSITORY_E_ABSENT },
         { { TOKEN("t"), bare, { { "x HTTP" }, "404 No", .body = "Not Found" } }, REPOSITORY_E_IO },
-        { { TOKEN("t"), bare, { { "x HTTP" }, "200 OK", .body = ERROR("backendError") } },
+        { { TOKEN("t"),
+            bare,
+            { { "x HTTP" }, "200 OK", .body = ERROR("backendError") },
+            { { "x HTTP" }, "200 OK", .body = "{}" } },
           REPOSITORY_E_IO },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -203,8 +213,8 @@ Test(repository_gcs, a_bare_404_needs_the_metadata_to_confirm_it)
 Test(repository_gcs, a_file_that_is_no_key_is_explained)
 {
     struct error error;
-    cr_assert_eq(repository_open(&repository, "gs://bucket?credentials=proto/cloud.proto", &error),
-                 REPOSITORY_OK);
+    const char *url = "gs://bucket?endpoint=http://127.0.0.1:1&credentials=proto/cloud.proto";
+    cr_assert_eq(repository_open(&repository, url, &error), REPOSITORY_OK);
     cr_assert_eq(put(1), REPOSITORY_E_DENIED);
     cr_assert_not_null(strstr(repository_error(repository), "not a service account's key"));
     repository_close(repository);

@@ -8,6 +8,7 @@
 
 #include "backup/repository/s3.h"
 #include "tests/support/http_script.h"
+#include "tests/support/no_cloud.h"
 
 #define LISTED            \
     .response = "200 OK", \
@@ -36,7 +37,7 @@ static void file_write(const char *text)
 static void setup(void)
 {
     close(mkstemp(path));
-    clearenv();
+    no_cloud_environment();
     setenv("AWS_ACCESS_KEY_ID", "id", 1);
     setenv("AWS_SECRET_ACCESS_KEY", "secret", 1);
 }
@@ -88,12 +89,11 @@ Test(portable, s3_is_addressed_as_boto3_does)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct repository *repository;
         struct error error;
-        bool are_new;
         file_write(text_of("[default]\n%s\n", rows[i].config));
         cr_assert_eq(repository_open(&repository, text_of("s3://%s", rows[i].url), &error),
                      REPOSITORY_OK);
         struct s3_bucket *s3 = (struct s3_bucket *)repository;
-        cr_assert(s3_credentials_load(&s3->base, &are_new, &error), "%s", error.message);
+        cr_assert(s3_defaults_load(s3, NULL, &error), "%s", error.message);
         cr_assert_str_eq(text_of("%s%s", s3->base.host, s3->base.root), rows[i].address, "row %zu",
                          i);
         cr_assert_eq(s3->is_path_style, rows[i].is_path_style, "row %zu", i);

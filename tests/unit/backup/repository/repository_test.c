@@ -12,6 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/repository/contract.h"
+#include "backup/repository/kind.h"
+
 static char root[] = "/tmp/holdfast-repository-XXXXXX";
 static char url[256];
 static struct repository *repository;
@@ -82,48 +85,56 @@ static void expect(const char *name, const char *text)
     free(bytes);
 }
 
-Test(repository, the_first_of_several_puts_if_absent_wins)
+/* HOLDFAST_DIFFERENCE names the one check in which a store is known to differ. */
+static void on_result(void *count, const struct contract_result *result)
+{
+    bool differs = strcmp(result->name, getenv("HOLDFAST_DIFFERENCE") ?: "") == 0;
+    cr_expect_eq(result->verdict, differs ? CONTRACT_DIFFERS : CONTRACT_PASSED, "%s: %s: %s", url,
+                 result->name, result->detail);
+    ++*(size_t *)count;
+}
+
+static bool on_counted(void *owner, const struct repository_entry *entry)
+{
+    (void)entry;
+    ++*(size_t *)owner;
+    return true;
+}
+
+Test(repository, slow_the_contract_holds)
 {
     while (next_kind()) {
-        cr_assert_eq(put("c/line/log/1.seg", REPOSITORY_IF_ABSENT, "first"), REPOSITORY_OK);
-        cr_assert_eq(put("c/line/log/1.seg", REPOSITORY_IF_ABSENT, "second"), REPOSITORY_E_EXISTS);
-        expect("c/line/log/1.seg", "first");
-        cr_assert_eq(put("c/line/log/1.seg", REPOSITORY_REPLACE, "third"), REPOSITORY_OK);
-        expect("c/line/log/1.seg", "third");
+        size_t checks = 0, left = 0;
+        const struct contract_options options = { probe_id_new(), 18 << 20, on_result, &checks };
+        const struct contract_summary summary = contract_run(repository, &options);
+        cr_assert_gt(checks, 1);
+        if (summary.has_leftovers) {
+            cr_assert_not_null(strstr(url, "lock="));
+            continue;
+        }
+        cr_assert_eq(repository_list(repository, summary.prefix.text, "", on_counted, &left),
+                     REPOSITORY_OK);
+        cr_assert_eq(left, 0);
     }
 }
 
-Test(repository, slow_one_of_two_overlapping_puts_wins)
+static struct repository_put *stage(struct repository *r, const char *name, const char *text)
 {
-    while (next_kind()) {
-        enum repository_err errs[2];
-        repository_put_overlapping(repository, "contested", errs);
-        size_t winner = errs[1] == REPOSITORY_OK;
-        cr_assert_eq(errs[winner], REPOSITORY_OK, "%s", repository_error(repository));
-        cr_assert_eq(errs[!winner], REPOSITORY_E_EXISTS, "%s: %s", url,
-                     repository_strerror(errs[!winner]));
-        if (repository_put_together(repository, "raced", errs)) {
-            winner = errs[1] == REPOSITORY_OK;
-            cr_assert_eq(errs[winner], REPOSITORY_OK, "%s", repository_error(repository));
-            cr_assert_eq(errs[!winner], REPOSITORY_E_EXISTS, "%s", repository_error(repository));
-        }
-    }
+    struct repository_put *staged;
+    cr_assert_eq(repository_put_stage(r, name, REPOSITORY_IF_ABSENT, slice_of_text(text), &staged),
+                 REPOSITORY_OK);
+    return staged;
 }
 
 Test(repository, an_object_appears_atomically)
 {
     while (next_kind()) {
-        struct repository_put *first, *second;
         struct repository_got got;
         uint8_t byte;
-        cr_assert_eq(repository_put_begin(repository, "a/b", REPOSITORY_IF_ABSENT, &first),
-                     REPOSITORY_OK);
-        cr_assert_eq(repository_put_begin(repository, "a/b", REPOSITORY_IF_ABSENT, &second),
-                     REPOSITORY_OK);
-        cr_assert_eq(repository_put_write(first, slice_of_text("one ")), REPOSITORY_OK);
-        cr_assert_eq(repository_put_write(second, slice_of_text("other")), REPOSITORY_OK);
+        repository_put_abort(stage(repository, "a/b", "aborted"));
+        struct repository_put *first = stage(repository, "a/b", "one object");
+        struct repository_put *second = stage(repository, "a/b", "other");
         cr_assert_eq(repository_get(repository, "a/b", 0, &byte, 1, &got), REPOSITORY_E_ABSENT);
-        cr_assert_eq(repository_put_write(first, slice_of_text("object")), REPOSITORY_OK);
         cr_assert_eq(repository_put_commit(first), REPOSITORY_OK);
         cr_assert_eq(repository_put_commit(second), REPOSITORY_E_EXISTS);
         expect("a/b", "one object");
@@ -144,45 +155,19 @@ static size_t unfinished_count(void)
 
 Test(repository, a_new_writer_removes_only_the_leftovers_of_dead_writers)
 {
-    struct repository_put *live, *other;
     char path[128];
     snprintf(url, sizeof url, "file://%s", root);
     repository = repository_reopen();
-    cr_assert_eq(repository_put_begin(repository, "live", REPOSITORY_IF_ABSENT, &live),
-                 REPOSITORY_OK);
+    struct repository_put *live = stage(repository, "live", "");
     snprintf(path, sizeof path, "%s/.unfinished/0123456789abdead", root);
     close(open(path, O_CREAT | O_WRONLY, 0600));
     struct repository *later = repository_reopen();
-    cr_assert_eq(repository_put_begin(later, "other", REPOSITORY_IF_ABSENT, &other), REPOSITORY_OK);
+    struct repository_put *other = stage(later, "other", "");
     cr_assert_eq(unfinished_count(), 2);
     repository_put_abort(other);
     repository_close(later);
     cr_assert_eq(repository_put_commit(live), REPOSITORY_OK);
     cr_assert_eq(unfinished_count(), 0);
-}
-
-Test(repository, reads_ranges)
-{
-    while (next_kind()) {
-        static const struct {
-            uint64_t offset;
-            size_t size;
-            const char *expected;
-        } rows[] = {
-            { 0, 4, "0123" }, { 6, 9, "6789" }, { 10, 1, "" }, { 99, 1, "" }, { 3, 0, "" }
-        };
-        cr_assert_eq(put("digits", REPOSITORY_IF_ABSENT, "0123456789"), REPOSITORY_OK);
-        for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-            uint8_t bytes[16];
-            struct repository_got got;
-            cr_assert_eq(
-                repository_get(repository, "digits", rows[i].offset, bytes, rows[i].size, &got),
-                REPOSITORY_OK);
-            cr_assert_eq(got.total, 10);
-            cr_assert(slice_equal(slice_of(bytes, got.size), slice_of_text(rows[i].expected)),
-                      "%zu", i);
-        }
-    }
 }
 
 Test(repository, reads_whole_objects_up_to_a_size_limit)
@@ -206,39 +191,6 @@ Test(repository, reads_whole_objects_up_to_a_size_limit)
     }
 }
 
-/* The object is larger than any backend buffers in memory. */
-Test(repository, slow_large_objects_are_written_in_chunks_and_appear_atomically)
-{
-    enum { CHUNK_BYTES = 3 << 20, CHUNKS = 6 };
-    uint8_t *chunk = malloc(CHUNK_BYTES), *got;
-    size_t got_size;
-    while (next_kind()) {
-        for (int writer = 0; writer < 3; writer++) {
-            struct repository_put *put;
-            cr_assert_eq(repository_put_begin(repository, "large", REPOSITORY_IF_ABSENT, &put),
-                         REPOSITORY_OK);
-            for (int i = 0; i < CHUNKS; i++) {
-                memset(chunk, 'a' + writer + i, CHUNK_BYTES);
-                cr_assert_eq(repository_put_write(put, slice_of(chunk, CHUNK_BYTES)), REPOSITORY_OK,
-                             "%s", repository_error(repository));
-            }
-            if (writer == 0)
-                repository_put_abort(put);
-            else
-                cr_assert_eq(repository_put_commit(put),
-                             writer == 1 ? REPOSITORY_OK : REPOSITORY_E_EXISTS, "%s",
-                             repository_error(repository));
-        }
-        cr_assert_eq(repository_get_whole(repository, "large", SIZE_MAX, &got, &got_size),
-                     REPOSITORY_OK);
-        cr_assert_eq(got_size, (size_t)CHUNKS * CHUNK_BYTES);
-        for (size_t i = 0; i < got_size; i += 4096)
-            cr_assert_eq(got[i], 'b' + i / CHUNK_BYTES);
-        free(got);
-    }
-    free(chunk);
-}
-
 struct joined {
     char text[256];
     size_t left;
@@ -251,59 +203,6 @@ static bool join(void *owner, const struct repository_entry *entry)
     snprintf(joined->text + size, sizeof joined->text - size, "%s:%d ", entry->name,
              (int)entry->bytes);
     return --joined->left > 0;
-}
-
-struct listing_row {
-    const char *prefix, *after;
-    size_t count;
-    const char *expected;
-};
-
-/* Both arrays end with NULL. */
-static void listings_check(const char *const *names, const struct listing_row *rows)
-{
-    while (next_kind()) {
-        for (size_t i = 0; names[i] != NULL; i++)
-            cr_assert_eq(put(names[i], REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
-        for (size_t i = 0; rows[i].prefix != NULL; i++) {
-            struct joined joined = { .left = rows[i].count };
-            cr_assert_eq(repository_list(repository, rows[i].prefix, rows[i].after, join, &joined),
-                         REPOSITORY_OK, "%s", repository_error(repository));
-            cr_assert_str_eq(joined.text, rows[i].expected, "row %zu", i);
-        }
-    }
-}
-
-Test(repository, slow_lists_in_bytewise_order)
-{
-    listings_check((const char *[]){ "b/2", "b/10", "b0", "a/x/y", "c/1", NULL },
-                   (struct listing_row[]){ { "", "", 99, "a/x/y:1 b/10:1 b/2:1 b0:1 c/1:1 " },
-                                           { "b", "", 99, "b/10:1 b/2:1 b0:1 " },
-                                           { "b/", "", 99, "b/10:1 b/2:1 " },
-                                           { "b/", "b/10", 99, "b/2:1 " },
-                                           { "", "b/2", 99, "b0:1 c/1:1 " },
-                                           { "", "a/w", 1, "a/x/y:1 " },
-                                           { "d/", "", 99, "" },
-                                           { "b/1", "b/0", 99, "b/10:1 " },
-                                           { NULL } });
-}
-
-Test(repository, slow_a_name_sorts_by_its_slash)
-{
-    listings_check((const char *[]){ "b/2", "b-1", "b.1", "b0", "a/x/y", NULL },
-                   (struct listing_row[]){ { "", "", 99, "a/x/y:1 b-1:1 b.1:1 b/2:1 b0:1 " },
-                                           { "b", "", 99, "b-1:1 b.1:1 b/2:1 b0:1 " },
-                                           { "b/", "b", 99, "b/2:1 " },
-                                           { "", "a/x", 1, "a/x/y:1 " },
-                                           { "", "a/y", 2, "b-1:1 b.1:1 " },
-                                           { NULL } });
-}
-
-static bool on_counted(void *owner, const struct repository_entry *entry)
-{
-    (void)entry;
-    ++*(size_t *)owner;
-    return true;
 }
 
 Test(repository, slow_a_listing_continues_after_its_first_page)
@@ -321,16 +220,6 @@ Test(repository, slow_a_listing_continues_after_its_first_page)
                      REPOSITORY_OK);
         cr_assert_eq(all, NAMES);
         cr_assert_eq(last, NAMES - 10);
-    }
-}
-
-Test(repository, removal_is_idempotent_and_frees_the_name)
-{
-    while (next_kind()) {
-        cr_assert_eq(put("a/b", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
-        cr_assert_eq(repository_remove(repository, "a/b"), REPOSITORY_OK);
-        cr_assert_eq(repository_remove(repository, "a/b"), REPOSITORY_OK);
-        cr_assert_eq(put("a/b", REPOSITORY_IF_ABSENT, "y"), REPOSITORY_OK);
     }
 }
 
@@ -409,9 +298,7 @@ Test(repository, explains_an_invalid_url)
 Test(repository, a_cancelled_handle_fails_further_operations)
 {
     while (next_kind()) {
-        struct repository_put *started;
-        cr_assert_eq(repository_put_begin(repository, "a", REPOSITORY_IF_ABSENT, &started),
-                     REPOSITORY_OK);
+        struct repository_put *started = stage(repository, "a", "");
         repository_cancel(repository);
         cr_assert_eq(put("b", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_E_CANCELLED);
         cr_assert_eq(repository_put_commit(started), REPOSITORY_E_CANCELLED);
@@ -570,52 +457,4 @@ Test(repository, slow_a_huge_directory_is_listed_in_bounded_memory)
     cr_assert_eq(repository_list(repository, "", "", on_listed, &cancelled),
                  REPOSITORY_E_CANCELLED);
     cr_assert_eq(cancelled.count, 1);
-}
-
-static bool on_first_directory(void *owner, const struct repository_entry *entry)
-{
-    memcpy(owner, entry->name, strlen(entry->name) + 1);
-    return false;
-}
-
-/* Expects these three directories in order, one listing at a time. */
-static void directories_check(const char *first, const char *second, const char *third)
-{
-    const char *const directories[] = { "", first, second, third, "" };
-    while (next_kind()) {
-        char name[REPOSITORY_NAME_BYTES_MAX];
-        for (size_t i = 1; i <= 3; i++) {
-            snprintf(name, sizeof name, "%sx", directories[i]);
-            cr_assert_eq(put(name, REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
-        }
-        for (size_t i = 0; i < 4; i++) {
-            name[0] = '\0';
-            cr_assert_eq(
-                repository_list_dirs(repository, "p/", directories[i], on_first_directory, name),
-                REPOSITORY_OK);
-            cr_assert_str_eq(name, directories[i + 1]);
-        }
-    }
-}
-
-Test(repository, a_listing_of_directories_can_be_resumed)
-{
-    directories_check("p/a/", "p/a0/", "p/b/");
-}
-
-Test(repository, a_listing_of_directories_can_start_between_them)
-{
-    while (next_kind()) {
-        char name[REPOSITORY_NAME_BYTES_MAX] = "";
-        cr_assert_eq(put("p/01-a/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
-        cr_assert_eq(put("p/02-a/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
-        cr_assert_eq(repository_list_dirs(repository, "p/", "p/01_", on_first_directory, name),
-                     REPOSITORY_OK);
-        cr_assert_str_eq(name, "p/02-a/");
-    }
-}
-
-Test(repository, a_directory_sorts_by_its_slash)
-{
-    directories_check("p/a-/", "p/a/", "p/a0/");
 }

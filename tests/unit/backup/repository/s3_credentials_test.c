@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "tests/support/http_script.h"
+#include "tests/support/no_cloud.h"
 
 #define KEYS(id) "aws_access_key_id = " id "\naws_secret_access_key = s\n"
 #define ROLE(id)                                                                                  \
@@ -30,7 +31,7 @@ static void file_write(const char *name, const char *text)
 static void setup(void)
 {
     cr_assert(mkdtemp(dir) != NULL && chdir(dir) == 0);
-    clearenv();
+    no_cloud_environment();
     setenv("AWS_CONFIG_FILE", "config", 1);
     setenv("AWS_SHARED_CREDENTIALS_FILE", "credentials", 1);
     setenv("AWS_EC2_METADATA_DISABLED", "true", 1);
@@ -200,6 +201,19 @@ Test(s3_credentials, a_role_takes_its_own_keys_or_those_of_the_environment)
     setenv("AWS_SECRET_ACCESS_KEY", "secret", 1);
     search.profile = "p";
     expect_none("(AccessDenied: not you)");
+    http_script_end();
+}
+
+Test(s3_credentials, sts_throttles_with_status_400)
+{
+    static const struct http_step steps[2] = {
+        { { "POST" }, "400 Bad", .body = "<ErrorResponse><Error><Code>Throttling</Code></Error>" },
+    };
+    struct error error;
+    file_write("config", "[default]\nrole_arn = r\nsource_profile = default\n" KEYS("own"));
+    sts_begin(steps);
+    cr_assert_not(credentials_find(&found, &search, nullptr, &error));
+    cr_assert_eq(error.cause, CAUSE_TRANSIENT);
     http_script_end();
 }
 

@@ -5,9 +5,12 @@
 #include <stdlib.h>
 
 #include "tests/support/http_script.h"
+#include "tests/support/no_cloud.h"
 
 static const atomic_bool is_cancelled;
 static const struct token_client client = { .is_cancelled = &is_cancelled };
+
+TestSuite(s3_role, .init = no_cloud_environment);
 
 /* Starts the scripted server and points the environment variable at it. */
 static void begin(const char *variable, const char *path, const struct http_step *steps)
@@ -75,6 +78,5 @@ Test(s3_role, an_error_names_the_endpoint_that_refused)
     begin("AWS_CONTAINER_CREDENTIALS_FULL_URI", "/x", steps);
     cr_assert_not(iam_role_of_container(&found, &client, &error));
     http_script_end();
-    cr_assert_not_null(strstr(error.message, "/x returned no credentials for this container"), "%s",
-                       error.message);
+    cr_assert_not_null(strstr(error.message, "/x returned HTTP status 403"), "%s", error.message);
 }

@@ -4,12 +4,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backup/repository/repository.h"
+#include "backup/repository/s3.h"
 #include "tests/support/http_script.h"
+#include "tests/support/no_cloud.h"
 
 #define ERROR(code) "<Error><Code>" code "</Code><Message>as it is</Message></Error>"
 
 static struct repository *repository;
+
+TestSuite(repository_s3, .init = no_cloud_environment);
 
 /* `options` is appended to the URL's query string, after the endpoint. */
 static void begin_with(const struct http_step *steps, const char *options)
@@ -149,6 +152,7 @@ Test(repository_s3, errors_include_a_hint)
           ERROR("AuthorizationHeaderMalformed"), REPOSITORY_E_IO, "AuthorizationHeaderMalformed" },
         { "400 Bad Request", ERROR("IllegalLocationConstraintException"), REPOSITORY_E_IO,
           "region=NAME" },
+        { "413 Too Large", "<html>", REPOSITORY_E_IO, "client_max_body_size" },
         { "507 Full", NULL, REPOSITORY_E_FULL, "status 507" },
         { "501 Not Implemented", ERROR("NotImplemented"), REPOSITORY_E_UNSUPPORTED,
           "NotImplemented" },
@@ -179,15 +183,15 @@ Test(repository_s3, follows_a_paginated_listing)
 {
     static const struct http_step steps[] = {
         { .expected = { "GET "
-                        "/bucket/?list-type=2&max-keys=200&prefix=a%2Fb%2Fc&start-after=a%2Fb%2Fc1 "
-                        "HTTP" },
+                        "/bucket/?encoding-type=url&list-type=2&max-keys=200&prefix=a%2Fb%2Fc&"
+                        "start-after=a%2Fb%2Fc1 HTTP" },
           .response = "200 OK",
           .body = "<ListBucketResult><IsTruncated>true</IsTruncated><Contents><Key>a/b/c2</"
                   "Key><Size>5</Size></"
                   "Contents>"
                   "<Contents><Key>a/b/c&amp;</Key><Size>6</Size></Contents>"
                   "<NextContinuationToken>x/&quot;</NextContinuationToken></ListBucketResult>" },
-        { .expected = { "?continuation-token=x%2F%22&list-type=2" },
+        { .expected = { "?continuation-token=x%2F%22&encoding-type=url&list-type=2" },
           .response = "200 OK",
           .body = "<ListBucketResult><IsTruncated>false</IsTruncated><Contents><Size>7</"
                   "Size><Key>a/b/c3</Key></Contents></ListBucketResult>" },
@@ -208,10 +212,8 @@ Test(repository_s3, nothing_is_taken_from_an_invalid_listing)
 {
     static const char *const bodies[] = {
         nullptr,
-        ERROR("InternalError"),
         "<html>Sign in to continue</html>",
-        LAST_PAGE OBJECT,
-        LAST_PAGE OBJECT ERROR("InternalError") "</ListBucketResult>",
+        LAST_PAGE OBJECT "</Other>",
         "<ListBucketResult>" OBJECT "</ListBucketResult>",
     };
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
@@ -224,6 +226,57 @@ Test(repository_s3, nothing_is_taken_from_an_invalid_listing)
         cr_assert(repository_had_outage(repository));
         end();
     }
+}
+
+Test(repository_s3, a_page_that_fails_after_status_200_is_requested_again)
+{
+    static const char *const bodies[] = {
+        ERROR("InternalError"),
+        LAST_PAGE OBJECT,
+        LAST_PAGE OBJECT ERROR("InternalError") "</ListBucketResult>",
+    };
+    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
+        const struct http_step steps[3] = {
+            { { "list-type=2" }, "200 OK", .body = bodies[i] },
+            { { "list-type=2" }, "200 OK", .body = LAST_PAGE "</ListBucketResult>" },
+        };
+        char all[128] = "";
+        begin(steps);
+        cr_assert_eq(repository_list(repository, "", "", on_entry, all), REPOSITORY_OK);
+        cr_assert_str_empty(all);
+        end();
+    }
+}
+
+Test(repository_s3, a_key_that_xml_cannot_carry_does_not_end_a_listing)
+{
+    static const struct http_step steps[2] = {
+        { { "encoding-type=url" },
+          "200 OK",
+          .body = LAST_PAGE
+          "<Contents><Key>a/b/%01</Key></Contents>" OBJECT
+          "<Contents><Key>a/b/c%00</Key></Contents><Contents><Key>a/b/d%2B</Key></Contents>"
+          "<EncodingType>url</EncodingType></ListBucketResult>" },
+    };
+    char all[128] = "";
+    begin(steps);
+    cr_assert_eq(repository_list(repository, "", "", on_entry, all), REPOSITORY_OK);
+    cr_assert_str_eq(all, "c:1 d+:1 ");
+    end();
+}
+
+Test(repository_s3, a_store_without_conditional_writes_is_named)
+{
+    static const struct http_step steps[2] = {
+        { { "if-none-match" }, "400 Bad Request", .body = ERROR("NotImplemented") },
+    };
+    begin(steps);
+    cr_assert_eq(put(), REPOSITORY_E_UNSUPPORTED);
+    cr_assert_not_null(strstr(repository_error(repository), "does not support conditional writes"));
+    end();
+    cr_assert_str_eq(s3_product_name("s3.us-west-004.backblazeb2.com"), "Backblaze B2");
+    cr_assert_str_eq(s3_product_name("b.oss-cn-beijing.aliyuncs.com"), "Alibaba Cloud OSS");
+    cr_assert_str_eq(s3_product_name("a.aliyuncs.com.example"), "a.aliyuncs.com.example");
 }
 
 Test(repository_s3, only_the_store_can_say_that_an_object_is_absent)
@@ -254,7 +307,8 @@ Test(repository_s3, only_the_store_can_say_that_an_object_is_absent)
 
 Test(repository_s3, a_page_with_status_200_does_not_confirm_a_put)
 {
-    static const struct http_step steps[2] = { { { "PUT" }, "200 OK", .body = "<html></html>" } };
+    static const struct http_step steps[3] = { { { "PUT" }, "200 OK", .body = "<html></html>" },
+                                               { { "PUT" }, .response = "507 Full" } };
     begin(steps);
     cr_assert_eq(put(), REPOSITORY_E_UNAVAILABLE);
     end();
@@ -283,6 +337,9 @@ Test(repository_s3, explains_an_invalid_url)
         { "s3://Bucket/x", "invalid bucket name" },
         { "s3://bucket/a b", "invalid prefix" },
         { "s3://bucket/x?endpoint=host:9000", "http://" },
+        { "s3://bucket/x?endpoint=http://host:99999", "http://" },
+        { "s3://bucket/x?endpoint=http://user@host", "http://" },
+        { "s3://bucket/x?endpoint=ftp://host", "http://" },
         { "s3://bucket/x?endpont=http://host", "unknown option" },
         { "s3://bucket/x?region=a/b", "invalid region" },
         { "s3://bucket/x?addressing=host", "invalid addressing style" },
@@ -338,7 +395,7 @@ Test(repository_s3, reads_the_default_lock_period_of_the_bucket)
         { "404 No", ERROR("ObjectLockConfigurationNotFoundError"), REPOSITORY_OK, 0 },
         { "501 No", ERROR("NotImplemented"), REPOSITORY_OK, 0 },
         { "403 No", ERROR("AccessDenied"), REPOSITORY_E_DENIED, 0 },
-        { "200 OK", ERROR("InternalError"), REPOSITORY_E_IO, 0 },
+        { "200 OK", "<html></html>", REPOSITORY_E_IO, 0 },
         { "404 No", "<html></html>", REPOSITORY_E_IO, 0 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -370,17 +427,12 @@ Test(repository_s3, a_denied_put_over_a_locked_object_reports_that_it_exists)
           REPOSITORY_E_DENIED },
         { { denied,
             { .expected = { "HEAD" }, .response = locked },
-            { .expected = { "POST", "uploads=" },
-              .response = "200 OK",
-              .body = "<UploadId>7</UploadId>" },
-            { .expected = { "PUT", "partNumber=1" }, .response = "200 OK\r\nETag: e" },
-            { .expected = { "DELETE", "uploadId=7" }, .response = "204 No Content" } },
+            { .expected = { "PUT /bucket/a/b/x%3D_ ", "content-md5:AAAA" },
+              .response = "400 Bad Request",
+              .body = ERROR("BadDigest") } },
           REPOSITORY_E_EXISTS },
         /* The credentials may not write at all. */
-        { { denied,
-            { .expected = { "HEAD" }, .response = locked },
-            { .expected = { "POST" }, .response = denied.response, .body = denied.body } },
-          REPOSITORY_E_DENIED },
+        { { denied, { .expected = { "HEAD" }, .response = locked }, denied }, REPOSITORY_E_DENIED },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         begin(rows[i].steps);

@@ -5,6 +5,7 @@
 
 #include "backup/repository/repository.h"
 #include "tests/support/http_script.h"
+#include "tests/support/no_cloud.h"
 
 /* The view is of second 20 of this minute. */
 #define MINUTE_MS UINT64_C(1767225600000)
@@ -26,6 +27,8 @@
 
 static struct repository *repository;
 static char seen[256];
+
+TestSuite(s3_versions, .init = no_cloud_environment);
 
 static void begin(const struct http_step *steps, bool rewinds)
 {
@@ -168,8 +171,7 @@ Test(s3_versions, a_doubtful_listing_is_never_an_empty_view)
         { .response = "404 Not Found", .body = "<html>nginx</html>" },
         { .response = "405 Not Allowed" },
         { .response = "404 Not Found", .body = "<Error><Code>NoSuchBucket</Code></Error>" },
-        { .response = "200 OK", .body = "<Error><Code>InternalError</Code></Error>" },
-        { .response = "200 OK", .body = "<ListVersionsResult><IsTruncated>false</IsTruncated>" },
+        { .response = "200 OK", .body = "<html></html>" },
         { PAGE("<IsTruncated>true</IsTruncated>") },
         { PAGE(VERSION("a", "1", "noon", "1")) },
     };
@@ -190,6 +192,21 @@ Test(s3_versions, a_doubtful_listing_is_never_an_empty_view)
         }
         end();
     }
+}
+
+Test(s3_versions, a_page_that_fails_after_status_200_is_requested_again)
+{
+    static const struct http_step steps[4] = {
+        { { "versions=" }, "200 OK", .body = "<Error><Code>InternalError</Code></Error>" },
+        { { "versions=" },
+          "200 OK",
+          .body = "<ListVersionsResult><IsTruncated>false</IsTruncated>" },
+        { { "versions=" }, PAGE(VERSION("a", "1", "10", "1")) },
+    };
+    begin(steps, true);
+    cr_assert_eq(repository_list(repository, "", "", on_entry, NULL), REPOSITORY_OK);
+    cr_assert_str_eq(seen, "a=1 ");
+    end();
 }
 
 Test(s3_versions, a_version_is_hidden_since_the_next_one)

@@ -251,7 +251,8 @@ Test(planted, a_hard_link_does_not_make_an_existing_object_look_like_ours)
     glob_t found;
     struct object_path name = path_segment(&rig.timeline, 41);
     plant(name);
-    cr_assert_eq(repository_put_begin(rig.repository, name.text, REPOSITORY_IF_ABSENT, &put),
+    cr_assert_eq(repository_put_stage(rig.repository, name.text, REPOSITORY_IF_ABSENT,
+                                      slice_of_text(""), &put),
                  REPOSITORY_OK);
     snprintf(pattern, sizeof pattern, "%s/.unfinished/*", rig.root);
     snprintf(other, sizeof other, "%s/other", rig.root);
