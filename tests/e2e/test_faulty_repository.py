@@ -125,3 +125,10 @@ def test_only_a_new_cluster_is_refused_the_lease(bucket):
         wait_finding(restart(cluster).endpoints, "failed +repositories .* backup-lease relies on")
         holdfastctl(node.endpoint, "put", "key", "value")
         new.nodes[0].start().wait_for("cannot use --backup-lease")
+
+
+def test_the_contract_reports_the_fault_without_recording_it(bucket):
+    bucket.is_racy = True
+    result = run([HOLDFASTCTL, "backup", "test-repository", "--repository", bucket.url], check=False)
+    assert result.returncode == 1 and re.search(r"failed +overlap .*\n +both succeeded", result.stdout.decode())
+    assert not bucket.find(FAULT)

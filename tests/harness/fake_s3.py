@@ -23,7 +23,6 @@ class Bucket(http.server.ThreadingHTTPServer):
         self.cold = set()  # names that are listed but cannot be read, as in Glacier
         self.is_racy = False  # a condition is evaluated when the headers arrive, and not when the object is stored
         self.store_s = 0  # a condition is evaluated after the body, and the object is stored so much later
-        self.uploads = []
         self.load({})
 
     def __enter__(self):
@@ -74,15 +73,6 @@ class Bucket(http.server.ThreadingHTTPServer):
         return content_read(self.objects[name], headers)
 
     def write(self, name, query, headers, body):
-        if "uploads" in query:
-            self.uploads.append({})
-            return success(f"<Result><UploadId>{len(self.uploads) - 1}</UploadId></Result>")
-        if "uploadId" in query:
-            parts = self.uploads[int(query["uploadId"])]
-            if "partNumber" in query:
-                parts[query["partNumber"]] = body
-                return success()
-            body = b"".join(parts.values())
         if name not in self.objects:
             bisect.insort(self.names, name)
         elif "If-None-Match" in headers:
@@ -126,7 +116,7 @@ class VersionedBucket(Bucket):
 
     def write(self, name, query, headers, body):
         response = super().write(name, query, headers, body)
-        if response[0] == 200 and not {"uploads", "partNumber"} & set(query):
+        if response[0] == 200:
             self.change(name, self.objects[name])
         return response
 

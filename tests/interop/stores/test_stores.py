@@ -1,6 +1,7 @@
 """One suite for every object store that docs/object-stores.md lists as tested."""
 
 import base64
+import functools
 import json
 import os
 import random
@@ -12,12 +13,15 @@ from harness import stores
 from harness.backup import restore_member, wait_archived
 from harness.certs import openssl
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, wait_until
+from harness.fake_cloud import Cloud
 from harness.membership import get, put
 from harness.standby import accepts_writes, standbys_of, wait_value
 from harness.witness import site_lost, witness_add
 
 STORES = {"minio": stores.MinIO, "minio-policies": stores.ProtectedMinIO, "seaweedfs": stores.SeaweedFS,
-          "versitygw": stores.VersityGW, "azurite": stores.Azurite, "gcs": stores.FakeGCS}
+          "versitygw": stores.VersityGW, "azurite": stores.Azurite, "gcs": stores.FakeGCS,
+          **{f"troubled-{scheme}": functools.partial(Cloud, scheme=scheme, trouble_one_in=17, token_s=5)
+             for scheme in ("s3", "gs", "azblob")}}
 
 KEEP_LEAST = "--window 1s --days 0 --weeks 0 --months 0".split()
 
@@ -30,17 +34,21 @@ def store(request, tmp_path_factory):
         yield started
 
 
-def contract_check(url, pattern="*"):
-    """Runs tests/unit/backup/repository/repository_test.c."""
-    subprocess.run([os.path.join(os.path.dirname(HOLDFASTCTL), "tests/unit/backup"), f"--filter=repository/{pattern}"],
-                   env={**os.environ, "HOLDFAST_REPOSITORY": url}, check=True)
+def contract_check(url, difference=""):
+    """Runs tests/unit/backup/repository/repository_test.c. One check of contract.c may be known to differ."""
+    subprocess.run([os.path.join(os.path.dirname(HOLDFASTCTL), "tests/unit/backup"), "--filter=repository/*"],
+                   env={**os.environ, "HOLDFAST_REPOSITORY": url, "HOLDFAST_DIFFERENCE": difference}, check=True)
 
 
 def test_the_contract(store):
     """The archive's names do not depend on the one point in which SeaweedFS differs (backup/format/object_path.h)."""
     if type(store) is stores.ProtectedMinIO:  # the contract includes removals, which no node may make
         return contract_check(stores.MinIO.url(store, "backup", "contract"))
-    contract_check(store.url("backup", "contract"), "!(*_sorts_by_its_slash)" if type(store) is stores.SeaweedFS else "*")
+    contract_check(store.url("backup", "contract"), "slash" if type(store) is stores.SeaweedFS else "")
+
+
+def test_a_user_can_test_the_store(store):
+    assert "Holdfast can use this store" in ctl("backup", "test-repository", "--repository", store.url("backup", "user"))
 
 
 def test_the_contract_holds_with_object_lock(tmp_path):
@@ -48,7 +56,7 @@ def test_the_contract_holds_with_object_lock(tmp_path):
     of a versioned bucket as existing."""
     with stores.VersityGW(tmp_path) as server:
         server.bucket("locked", locked=True)
-        contract_check(server.url("locked", "contract") + "&lock=1", "!(removal_is_idempotent_and_frees_the_name)")
+        contract_check(server.url("locked", "contract") + "&lock=1", "reuse")
 
 
 def test_init_shares_the_credentials(store, tmp_path):
@@ -61,6 +69,7 @@ def test_the_contract_holds_behind_the_proxy_for_minio(tmp_path):
     with stores.MinIO(tmp_path) as server, stores.Proxy(tmp_path / "proxy", server) as proxy:
         server.bucket("locked", locked=True)
         contract_check(proxy.url("locked", "contract") + "&lock=1")
+        ctl("backup", "test-repository", "--repository", proxy.url("locked", "largest"))
 
 
 def test_backup_and_restore(store):
@@ -69,7 +78,7 @@ def test_backup_and_restore(store):
     assert "Warning" not in ctl("backup", "init", "--repository", url)
     with Cluster(3, ["--backup-repository", url]) as cluster:
         cluster.start()
-        for i in range(20):  # enough for an upload in parts
+        for i in range(20):  # enough for several files in a base backup
             holdfastctl(cluster.endpoints, "put", f"large/{i}", stdin=noise(500_000).hex().encode())
         holdfastctl(cluster.endpoints, "backup", "now")
         put(cluster, "key", "value")
