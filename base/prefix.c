@@ -40,8 +40,7 @@ struct slice prefix_dominant(const struct weighted_key *keys, size_t count, bool
         struct weighted_key child = heaviest_child(keys, count, prefix);
         if (3 * child.weight <= 2 * total)
             return prefix;
-        uint8_t last = child.key.data[child.key.size - 1];
-        if (last != '/' && last != ':')
+        if (!prefix_is_separator(child.key.data[child.key.size - 1]))
             return may_be_key ? child.key : prefix;
         prefix = child.key;
     }

@@ -1,38 +1,50 @@
 #include "server/api/traffic.h"
 
 #include "base/number.h"
+#include "base/prefix.h"
 #include "server/api/api.h"
 #include "server/api/sketch.h"
 
 /* ---- the key ---- */
 
+static struct slice common_prefix(struct slice a, struct slice b)
+{
+    size_t size = 0, size_max = min_u64(min_u64(a.size, b.size), FLOW_PREFIX_BYTES_MAX);
+    while (size < size_max && a.data[size] == b.data[size])
+        size++;
+    return slice_of(a.data, size);
+}
+
 /* Returns what all keys of the range begin with. A prefix ends at its own successor. */
 static struct slice prefix_of(const struct key_range *range)
 {
     struct slice start = range->start, end = range->end;
-    size_t size = 0;
     if (range->is_point)
         return start;
-    if (range->is_open)
-        return slice_of(start.data, 0);
-    size_t size_max = min_u64(min_u64(start.size, end.size), FLOW_PREFIX_BYTES_MAX);
-    while (size < size_max && start.data[size] == end.data[size])
-        size++;
-    if (size < size_max && size + 1 == end.size && start.data[size] + 1 == end.data[size])
+    size_t size = range->is_open ? 0 : common_prefix(start, end).size;
+    if (size < start.size && size + 1 == end.size && start.data[size] + 1 == end.data[size])
         size++;
     return slice_of(start.data, size);
 }
 
 struct target {
     bool has_range;
-    struct key_range range;
-    size_t put_bytes; /* 0: it is not a put */
+    struct key_range range; /* of the largest put, or else the first */
+    size_t largest_bytes;
+    size_t put_bytes;
+    struct slice put_prefix; /* of all puts */
 };
 
 static void target_offer(struct target *t, struct key_range range, size_t put_bytes)
 {
-    if (!t->has_range || put_bytes > t->put_bytes)
-        *t = (struct target){ true, range, put_bytes };
+    if (!t->has_range || put_bytes > t->largest_bytes) {
+        t->has_range = true;
+        t->range = range;
+        t->largest_bytes = put_bytes;
+    }
+    if (put_bytes > 0)
+        t->put_prefix = t->put_bytes > 0 ? common_prefix(t->put_prefix, range.start) : range.start;
+    t->put_bytes += put_bytes;
 }
 
 /* The decoder has limited the depth. */
@@ -61,6 +73,18 @@ static void target_find(struct target *t, const ProtobufCMessage *request)
         if (r->n_compare > 0)
             target_offer(t, key_range_of(r->compare[0]->key, r->compare[0]->range_end), 0);
     }
+}
+
+/* A batch in which no put dominates belongs to the prefix that they share, if there is one. */
+static void target_widen(struct target *t)
+{
+    struct slice shared = t->put_prefix;
+    if (2 * t->largest_bytes >= t->put_bytes)
+        return;
+    while (shared.size > 1 && !prefix_is_separator(shared.data[shared.size - 1]))
+        shared.size--;
+    if (shared.size > 1)
+        t->range = key_range_point(shared);
 }
 
 /* ---- events ---- */
@@ -110,6 +134,7 @@ void traffic_count_call(const struct api_call *call, bool is_slow)
     target_find(&target, call->request);
     if (target.put_bytes == 0)
         counts[FLOW_WRITTEN_BYTES] = 0;
+    target_widen(&target);
     event_fill(e, call, target.has_range ? &target.range : nullptr, counts);
 }
 

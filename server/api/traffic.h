@@ -1,9 +1,9 @@
 /* traffic.h: attributes requests and watch events to a client and a key, for the sketch (sketch.h).
  *
- * A range is attributed to the prefix that its keys share, and a transaction to its largest put, or
- * else to its first key. A write counts as written bytes even if its comparison fails or it meets
- * NOSPACE, so that a runaway can still be found once it has filled the store. The requests of
- * holdfastpb.Operations, such as those of `top`, do not count.
+ * A range is attributed to the prefix that its keys share, and a transaction to its largest put, to
+ * the prefix of a batch of puts, or else to its first key. A write counts as written bytes even if
+ * its comparison fails or it meets NOSPACE, so that a runaway can still be found once it has filled
+ * the store. The requests of holdfastpb.Operations, such as those of `top`, do not count.
  *
  * Thread: the event loop. */
 #ifndef SERVER_API_TRAFFIC_H

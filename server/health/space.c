@@ -108,7 +108,7 @@ static void growth_note(struct health *h, bool is_filling)
 {
     struct slice prefix = growing_prefix(h), busy = most_written(&h->prefixes);
     bool is_written = prefix.size > 0 && is_majority(h, written_under(h, prefix));
-    bool names_busy = is_filling && !is_written && busy.size > 0;
+    bool names_busy = (is_filling || prefix.size == 0) && !is_written && busy.size > 0;
     struct buffer text;
     if (!detail_begin(h, h->growth_detail, &text))
         return;
