@@ -208,12 +208,12 @@ static bool unrecorded_read(struct catalog *c, const struct timeline_dirs *list)
                      (list->count == 1 || timeline_number(last - 1) < number);
     if (is_newest && !timeline_read(c, last))
         return false;
-    if (c->base_count == 0)
-        return error_set(c->error,
-                         "%.700s. If no later timeline was used, everything can be restored: "
-                         "--timeline %s",
-                         why.message, last->name);
-    return true;
+    if (c->base_count > 0)
+        return true;
+    error_set(c->error,
+              "%.700s. If no later timeline was used, everything can be restored: --timeline %s",
+              why.message, last->name);
+    return error_because(c->error, why.cause);
 }
 
 static bool current_read(struct catalog *c, const struct timeline_dirs *list)
@@ -226,10 +226,11 @@ static bool current_read(struct catalog *c, const struct timeline_dirs *list)
 
 static bool no_base_fail(struct catalog *c)
 {
-    if (error_is_set(&c->damaged))
-        return error_set(c->error,
-                         "%s; no other base backup is readable, so nothing can be restored",
-                         c->damaged.message);
+    if (error_is_set(&c->damaged)) {
+        *c->error = c->damaged;
+        return error_append(c->error,
+                            "; no other base backup is readable, so nothing can be restored");
+    }
     uint32_t number = timeline_number(&c->timeline.id);
     error_set(c->error,
               "the archive of cluster %016" PRIx64

@@ -9,7 +9,7 @@
 
 static inline bool repository_failed(const struct catalog *c)
 {
-    return error_set(c->error, "%s", repository_error(c->repository));
+    return repository_explain(c->repository, c->error);
 }
 
 /* Makes space for one more item by doubling the array whenever `count` is a power of two. */

@@ -251,14 +251,14 @@ static bool files_list(struct catalog *c, size_t margin, uint64_t *ret_floor_ind
         .catalog = c, .margin = margin, .covered_from = UINT64_MAX, .ceiling = until
     };
     c->segment_count = c->redundant_count = 0;
-    if (series_list_with_removed(c->repository, bundles.text, &bundle_ceiling, on_bundle_name,
-                                 &b) != REPOSITORY_OK)
+    struct series_query query = { &bundle_ceiling, c->window.from_index, .with_removed = true };
+    if (series_list(c->repository, bundles.text, query, on_bundle_name, &b) != REPOSITORY_OK)
         return repository_failed(c);
     struct listing s = {
         .catalog = c, .margin = margin, .bundle_count = c->segment_count, .ceiling = until
     };
-    if (series_list_with_removed(c->repository, dir.text, &s.ceiling, on_segment_name, &s) !=
-        REPOSITORY_OK)
+    query.ceiling = &s.ceiling;
+    if (series_list(c->repository, dir.text, query, on_segment_name, &s) != REPOSITORY_OK)
         return repository_failed(c);
     if (c->has_too_many_files)
         return error_set(c->error,

@@ -44,6 +44,9 @@ enum {
 
 enum container_err { CONTAINER_ERRORS(ERROR_CONSTANT) };
 
+/* Sets the message, which begins with the file's name, and the cause. Returns false. */
+bool container_explain(const char *name, enum container_err err, struct error *error);
+
 const char *container_strerror(enum container_err err);
 
 /* ---- writing ---- */

@@ -33,6 +33,17 @@ _Static_assert(CONTAINER_PREFIX_BYTES >
 
 DEFINE_STRERROR(container_strerror, enum container_err, CONTAINER_ERRORS)
 
+bool container_explain(const char *name, enum container_err err, struct error *error)
+{
+    static const enum error_cause causes[CONTAINER_E_NOMEM + 1] = {
+        [CONTAINER_E_VERSION] = CAUSE_NEWER,   [CONTAINER_E_OLDER] = CAUSE_OLDER,
+        [CONTAINER_E_NO_KEY] = CAUSE_NO_KEY,   [CONTAINER_E_SIGNER] = CAUSE_SIGNER,
+        [CONTAINER_E_UNSIGNED] = CAUSE_SIGNER,
+    };
+    error_set(error, "%s: %s", name, container_strerror(err));
+    return error_because(error, causes[err]);
+}
+
 static bool is_zero(const uint8_t *bytes, size_t size)
 {
     for (size_t i = 0; i < size; i++) {

@@ -76,7 +76,7 @@ enum repository_err damage_load(struct repository *r, uint64_t cluster_id,
     struct newest newest = { 0 };
     struct repository_got got = { 0 };
     enum repository_err err =
-        repository_list(r, path_damage_dir(cluster_id).text, "", on_name, &newest);
+        repository_list_first(r, path_damage_dir(cluster_id).text, 1, on_name, &newest);
     if (err == REPOSITORY_OK && newest.bytes > 0)
         err = repository_get(r, path_damage(cluster_id, newest.version).text, 0, (uint8_t *)text,
                              sizeof text - 1, &got);

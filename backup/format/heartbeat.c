@@ -5,12 +5,16 @@
 #include "backup/format/object.h"
 #include "backup/format/series.h"
 #include "base/checksum.h"
+#include "base/number.h"
 
 #define DIR "heartbeats"
 
 enum { LIST_ATTEMPTS = 2, FIND_ATTEMPTS = 3, PRUNE_BATCH = 1024 };
 
-enum { HEARTBEATS_KEPT = 16 }; /* a slow reader must still find the one that it has listed */
+/* A slow reader must still find the one that it has listed. A store may also look for a further
+ * name to tell whether a page is the last, and must not have to pass every delete marker for that.
+ */
+enum { HEARTBEATS_KEPT = 16 };
 
 uint64_t heartbeat_address(const char *peer_url)
 {
@@ -41,9 +45,9 @@ static bool newest_find(struct repository *r, const struct timeline_id *timeline
 {
     *ret_number = 0;
     for (int i = 0; i < LIST_ATTEMPTS && *ret_number == 0; i++)
-        if (repository_list(r, path_dir(timeline, DIR).text, "", on_name, ret_number) !=
+        if (repository_list_first(r, path_dir(timeline, DIR).text, 1, on_name, ret_number) !=
             REPOSITORY_OK)
-            return error_set(error, "%s", repository_error(r));
+            return repository_explain(r, error);
     return true;
 }
 
@@ -65,9 +69,10 @@ static bool heartbeat_unpack(struct repository *r, const struct timeline_id *tim
             err = CONTAINER_E_DAMAGED;
         object_header_free(head);
     }
-    return err == CONTAINER_OK ||
-           error_set(error, "%s: %s; remove it if the cluster did not write it",
-                     path_numbered(timeline, DIR, heartbeat->number).text, container_strerror(err));
+    if (err == CONTAINER_OK)
+        return true;
+    container_explain(path_numbered(timeline, DIR, heartbeat->number).text, err, error);
+    return error_append(error, "; remove it if the cluster did not write it");
 }
 
 /* A pruner may remove the heartbeat before or during the read. The error for the latter depends
@@ -88,7 +93,7 @@ bool heartbeat_find(struct repository *r, const struct timeline_id *timeline,
                              sizeof bytes, &got);
     }
     if (err != REPOSITORY_OK)
-        return error_set(error, "%s", repository_error(r));
+        return repository_explain(r, error);
     return heartbeat_unpack(r, timeline, slice_of(bytes, got.size), ret_heartbeat, error);
 }
 
@@ -114,7 +119,7 @@ static bool heartbeat_create(struct repository *r, const struct timeline_id *tim
     enum repository_err err = repository_create(
         r, path_numbered(timeline, DIR, heartbeat->number).text, slice_of(bytes, size));
     free(bytes);
-    return err == REPOSITORY_OK || error_set(error, "%s", repository_error(r));
+    return err == REPOSITORY_OK || repository_explain(r, error);
 }
 
 bool heartbeat_put(struct repository *r, const struct timeline_id *timeline,
@@ -151,24 +156,32 @@ static bool on_batch_name(void *owner, const struct repository_entry *entry)
     return b->count < PRUNE_BATCH;
 }
 
-bool heartbeats_prune(struct repository *r, const struct timeline_id *timeline, struct error *error)
+bool heartbeats_prune(struct repository *r, const struct timeline_id *timeline,
+                      uint64_t duration_ms, uint64_t *floor, struct error *error)
 {
     struct batch b = { .count = PRUNE_BATCH };
-    uint64_t ceiling;
-    if (!newest_find(r, timeline, &ceiling, error))
+    uint64_t newest;
+    if (!newest_find(r, timeline, &newest, error))
         return false;
-    while (b.count == PRUNE_BATCH && ceiling-- > 0) {
+    if (newest <= HEARTBEATS_KEPT)
+        return true;
+    struct series_span span = { *floor <= newest ? *floor : 0, newest - HEARTBEATS_KEPT,
+                                duration_ms };
+    uint64_t next_floor = span.ceiling + 1;
+    while (b.count == PRUNE_BATCH && span.ceiling > 0) {
         b.count = 0;
-        if (series_list(r, path_dir(timeline, DIR).text, &ceiling, on_batch_name, &b) !=
-            REPOSITORY_OK)
-            return error_set(error, "%s", repository_error(r));
+        if (series_sweep(r, path_dir(timeline, DIR).text, span, on_batch_name, &b) != REPOSITORY_OK)
+            return repository_explain(r, error);
         for (size_t i = 0; i < b.count; i++) {
-            ceiling = b.numbers[i];
             enum repository_err err =
-                repository_remove(r, path_numbered(timeline, DIR, ceiling).text);
-            if (err != REPOSITORY_OK && err != REPOSITORY_E_LOCKED)
-                return error_set(error, "%s", repository_error(r));
+                repository_remove(r, path_numbered(timeline, DIR, b.numbers[i]).text);
+            if (err == REPOSITORY_E_LOCKED)
+                next_floor = b.numbers[i];
+            else if (err != REPOSITORY_OK)
+                return repository_explain(r, error);
         }
+        span.ceiling = max_u64(b.numbers[PRUNE_BATCH - 1], 1) - 1;
     }
+    *floor = next_floor;
     return true;
 }

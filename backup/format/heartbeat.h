@@ -36,8 +36,9 @@ bool heartbeat_find(struct repository *r, const struct timeline_id *timeline,
 bool heartbeat_put(struct repository *r, const struct timeline_id *timeline,
                    struct heartbeat *heartbeat, struct error *error) MUST_USE;
 
-/* Removes all heartbeats but the newest, except those that are locked. */
-bool heartbeats_prune(struct repository *r, const struct timeline_id *timeline, struct error *error)
-    MUST_USE;
+/* Removes all heartbeats but the newest few, except those that are locked. Those below *floor have
+ * been removed already, about duration_ms ago; it is advanced. */
+bool heartbeats_prune(struct repository *r, const struct timeline_id *timeline,
+                      uint64_t duration_ms, uint64_t *floor, struct error *error) MUST_USE;
 
 #endif

@@ -20,7 +20,7 @@ static bool list(struct search *s, const char *prefix, bool lists_dirs, reposito
     enum repository_err err =
         repository_list_versions(s->repository, prefix, lists_dirs, visit, owner);
     return err == REPOSITORY_OK || err == REPOSITORY_E_UNSUPPORTED ||
-           error_set(s->error, "%s", repository_error(s->repository));
+           repository_explain(s->repository, s->error);
 }
 
 static void version_note(struct hidden_archive *hidden, const struct repository_entry *entry)

@@ -21,8 +21,7 @@ static bool put(struct repository *r, const char *name, struct error *error)
 {
     static const char text[] = "This is a Holdfast backup repository. Do not remove this file.\n";
     enum repository_err err = repository_create(r, name, slice_of_text(text));
-    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS ||
-           error_set(error, "%s", repository_error(r));
+    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS || repository_explain(r, error);
 }
 
 static bool find(struct repository *r, const char *name, bool *ret_found, struct error *error)
@@ -31,7 +30,7 @@ static bool find(struct repository *r, const char *name, bool *ret_found, struct
     struct repository_got got;
     enum repository_err err = repository_get(r, name, 0, &byte, sizeof byte, &got);
     *ret_found = err == REPOSITORY_OK;
-    return *ret_found || err == REPOSITORY_E_ABSENT || error_set(error, "%s", repository_error(r));
+    return *ret_found || err == REPOSITORY_E_ABSENT || repository_explain(r, error);
 }
 
 bool marker_put(struct repository *r, struct error *error)

@@ -23,7 +23,7 @@ static enum repository_err version_find(struct repository *r, const struct timel
                                         struct meta *meta)
 {
     meta->version = 0;
-    return repository_list(r, path_dir(timeline, meta->key).text, "", on_name, meta);
+    return repository_list_first(r, path_dir(timeline, meta->key).text, 1, on_name, meta);
 }
 
 static enum repository_err own_load(struct repository *r, const struct timeline_id *timeline,
@@ -88,7 +88,8 @@ uint64_t meta_prune_due_ms(struct repository *r, const struct timeline_record *t
     struct meta last = { META_PRUNED, 2, .values = { 0, RETENTION_DEFAULT.window_ms } };
     enum repository_err err = own_load(r, &timeline->id, &last);
     return err == REPOSITORY_OK || err == REPOSITORY_E_COLD
-               ? max_u64(last.values[0], timeline->began_ms + last.values[1])
+               ? max_u64(last.values[PRUNED_WALL_MS],
+                         timeline->began_ms + last.values[PRUNED_WINDOW_MS])
                : 0;
 }
 

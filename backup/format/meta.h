@@ -12,11 +12,31 @@
 #include "base/assert.h"
 
 #define META_WINDOW   "window"   /* the retention policy, in the order of struct retention_rules */
-#define META_PRUNED   "pruned"   /* the time and the window of the last complete run */
+#define META_PRUNED   "pruned"   /* the last complete run, in the order of enum meta_pruned */
 #define META_SCRUBBED "scrubbed" /* the timeline number and the index that scrub.h has reached */
 #define META_INCIDENT "incident" /* from the leader: when the oldest open one began; 0: none */
+#define META_ENDED    "ended"    /* an enum meta_ended, for a timeline that has a successor */
+#define META_EXPIRY                                                              \
+    "expiry" /* of the first timeline: 1: ended timelines expire; 0: they do not \
+              */
 
-enum { META_VALUES_MAX = 4 };
+enum meta_ended {
+    ENDED_UNKNOWN,
+    ENDED_KEPT,    /* it may hold lost writes */
+    ENDED_EXPIRED, /* it holds none, and the removal of all its data has begun */
+    ENDED_REMOVED,
+};
+
+enum meta_pruned {
+    PRUNED_WALL_MS,
+    PRUNED_WINDOW_MS,
+    PRUNED_HEARTBEAT, /* the older ones have been removed */
+    PRUNED_INDEX,     /* so has the expired log before this entry */
+    PRUNED_HOLDS,     /* a checksum of the reasons for which some of that log was kept */
+    PRUNED_VALUES,
+};
+
+enum { META_VALUES_MAX = PRUNED_VALUES };
 
 struct meta {
     const char *key;

@@ -49,6 +49,12 @@ enum fetch_err restore_points_read_warm(struct repository *r, const struct timel
                                         size_t *ret_count, size_t *cold, struct error *error)
     MUST_USE;
 
+/* Finds the file of a restore point, intact or not. With `searches_ancestors`, replaces *timeline
+ * by the nearest one that has it. Never returns FETCH_DAMAGED. */
+enum fetch_err restore_point_locate(struct repository *r, struct timeline_id *timeline,
+                                    const char *name, bool searches_ancestors, struct error *error)
+    MUST_USE;
+
 /* Whether this timeline or an ancestor has a restore point of this name. False after an error. */
 bool restore_point_exists(struct repository *r, const struct timeline_id *timeline,
                           const char *name);

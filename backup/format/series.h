@@ -8,6 +8,10 @@
  *
  *   log/999999999999/9998/7654-00000000000000012345.seg
  *
+ * A versioned bucket keeps a delete marker for each removed name, and passes all of them until it
+ * has filled a page. A listing can end only at the end of a prefix, so a reader of a series that is
+ * mostly removed lists it in ranges: the numbers that share a prefix of their keys.
+ *
  * Thread:   that of the repository handle; series_list blocks.
  * Errors:   as in repository.h. */
 #ifndef BACKUP_FORMAT_SERIES_H
@@ -26,16 +30,33 @@ struct series_key series_key(uint64_t number);
 /* Returns false unless the text begins with a key. */
 bool series_key_parse(const char *text, uint64_t *ret_number);
 
-/* Visits the objects in `dir`, which ends with a slash, in descending order of their numbers. Skips
- * those above *ceiling, which the visitor may lower at any time; NULL skips nothing. A skip of any
- * length costs two pages, and then up to nine listings per digit of the ceiling. Only the key is
- * checked, so the visitor must still parse the name. */
-enum repository_err series_list(struct repository *r, const char *dir, const uint64_t *ceiling,
+/* What a reader needs of a series. Zeroed, it is everything. */
+struct series_query {
+    /* Higher numbers are skipped; NULL: none. The visitor may lower it at any time. A skip of any
+     * length costs two pages, and then up to nine listings per digit of the ceiling. */
+    const uint64_t *ceiling;
+    /* The visitor expects to stop near this number, though it may go on; 0: it cannot tell. This
+     * costs a listing of one name, and one for each digit of the distance beyond that number. */
+    uint64_t reach;
+    size_t wanted;     /* without `reach`: as for repository_list_first */
+    bool with_removed; /* see repository_list_with_removed */
+};
+
+/* Visits the objects in `dir`, which ends with a slash, in descending order of their numbers. Only
+ * the key is checked, so the visitor must still parse the name. */
+enum repository_err series_list(struct repository *r, const char *dir, struct series_query query,
                                 repository_visit_fn *visit, void *owner) MUST_USE;
 
-/* Likewise, with repository_list_with_removed. */
-enum repository_err series_list_with_removed(struct repository *r, const char *dir,
-                                             const uint64_t *ceiling, repository_visit_fn *visit,
-                                             void *owner) MUST_USE;
+/* The part of a series that a pruner has yet to go through. */
+struct series_span {
+    uint64_t floor;
+    uint64_t ceiling;     /* UINT64_MAX: unknown, so the span is not divided */
+    uint64_t duration_ms; /* in which its objects were written, at about one a second at most */
+};
+
+/* Like series_list, for all of a span. Each listing covers a few hours of it, so that the store
+ * responds in time even if it has only delete markers there. */
+enum repository_err series_sweep(struct repository *r, const char *dir, struct series_span span,
+                                 repository_visit_fn *visit, void *owner) MUST_USE;
 
 #endif

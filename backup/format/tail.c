@@ -21,7 +21,7 @@ bool tail_put(struct repository *r, struct segment *end, const struct raft_entry
     enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
     if (err != REPOSITORY_OK && err != REPOSITORY_E_EXISTS)
-        return error_set(error, "%s", repository_error(r));
+        return repository_explain(r, error);
     struct segment other;
     if (err != REPOSITORY_OK &&
         fetch_tail_header(r, &tail.timeline, number, &other, error) != FETCH_OK)
@@ -52,7 +52,7 @@ bool tails_list(struct repository *r, const struct timeline_id *timeline, struct
     ret_tails->count = 0;
     error_clear(&ret_tails->damaged);
     if (repository_list(r, dir.text, "", on_name, ret_tails) != REPOSITORY_OK)
-        return error_set(error, "%s", repository_error(r));
+        return repository_explain(r, error);
     if (ret_tails->count == TAILS_MAX)
         return error_set(error, "%s has %d files or more: remove foreign ones", dir.text,
                          TAILS_MAX);
@@ -61,7 +61,7 @@ bool tails_list(struct repository *r, const struct timeline_id *timeline, struct
         uint64_t number = ret_tails->items[i].number;
         enum fetch_err err = fetch_tail_header(r, timeline, number, &head, &ret_tails->damaged);
         if (err == FETCH_FAILED)
-            return error_set(error, "%s", ret_tails->damaged.message);
+            return error_copy(error, &ret_tails->damaged);
         if (err == FETCH_OK)
             ret_tails->items[kept++] = (struct tail){ number, head.prev_checksum & INT64_MAX,
                                                       head.first_index, head.last };

@@ -37,9 +37,11 @@ struct timeline_summary timeline_summarize(const struct timeline_record *timelin
 
 bool timeline_keys_check(const struct timeline_record *timeline, struct error *error)
 {
-    return !timeline->needs_keys ||
-           error_set(error, "the archive is encrypted, but this node has no --backup-keys, so it "
-                            "writes nothing to it: restart the node with its key file");
+    if (!timeline->needs_keys)
+        return true;
+    error_set(error, "the archive is encrypted, but this node has no --backup-keys, so it "
+                     "writes nothing to it: restart the node with its key file");
+    return error_because(error, CAUSE_NO_KEY);
 }
 
 bool timeline_pack(const struct backup_keys *keys, const struct timeline_record *timeline,
@@ -56,6 +58,7 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     m.epoch = timeline->epoch;
     m.reason = timeline->reason;
     m.continues = timeline->continues;
+    m.expires_timelines = timeline->expires_timelines;
     m.parent = (char *)(uintptr_t)timeline->parent.text;
     m.parent_index = timeline->parent_index;
     m.parent_term = timeline->parent_term;
@@ -102,6 +105,7 @@ enum container_err timeline_unpack(const struct backup_keys *keys, struct slice 
                                    .epoch = m->epoch,
                                    .reason = (enum epoch_reason)m->reason,
                                    .continues = m->continues,
+                                   .expires_timelines = m->expires_timelines,
                                    .parent_index = m->parent_index,
                                    .parent_term = m->parent_term,
                                    .fork = { .term = m->fork_term, .index = m->fork_index },

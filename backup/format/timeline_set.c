@@ -52,7 +52,7 @@ static bool names_list(struct names *names, struct repository *r, uint64_t clust
     if (repository_list(r, path_records(cluster_id).text, "", on_record_name, names) !=
             REPOSITORY_OK ||
         repository_list_dirs(r, dir, "", on_dir_name, names) != REPOSITORY_OK)
-        return error_set(error, "%s", repository_error(r));
+        return repository_explain(r, error);
     return (names->number_count < TIMELINE_SET_MAX && names->dir_count < TIMELINE_SET_MAX) ||
            error_set(error, "%s has %d timelines or more: remove foreign and old ones", dir,
                      TIMELINE_SET_MAX);
@@ -105,7 +105,7 @@ static bool records_read(struct timeline_set *set, struct repository *r, uint64_
         if (err == FETCH_OK)
             item_add(set, &record);
     }
-    return err != FETCH_FAILED || error_set(error, "%s", set->damaged.message);
+    return err != FETCH_FAILED || error_copy(error, &set->damaged);
 }
 
 bool timeline_set_read(struct timeline_set *set, struct repository *r, uint64_t cluster_id,

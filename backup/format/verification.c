@@ -39,7 +39,8 @@ enum repository_err verification_find(struct repository *r, const struct timelin
                                       uint64_t *ret_wall_ms)
 {
     *ret_wall_ms = 0;
-    return repository_list(r, path_dir(timeline, "verifications").text, "", on_name, ret_wall_ms);
+    return repository_list_first(r, path_dir(timeline, "verifications").text, 1, on_name,
+                                 ret_wall_ms);
 }
 
 struct drill_search {

@@ -3,6 +3,9 @@
 #include <stdlib.h>
 
 #include "backup/format/series.h"
+#include "backup/restore/merge.h"
+#include "base/checksum.h"
+#include "base/number.h"
 
 enum { BATCH_FILES = 1 << 16 };
 
@@ -13,12 +16,31 @@ struct sweep {
     uint64_t next_index;  /* at which the segment after the current one starts */
     bool is_at_boundary;  /* no valid header has been read since the last segment that is kept */
     uint64_t total_bytes; /* according to the previous sweep */
+    size_t window;        /* its first base backup */
     struct error *error;
 };
 
 static bool is_kept(const struct sweep *s, uint64_t first_index, uint64_t last_index)
 {
     return retention_keeps_log(s->log->bases, s->log->catalog->base_count, first_index, last_index);
+}
+
+static uint64_t key_of(struct path_log file)
+{
+    return file.last_index > 0 ? file.last_index : file.first_index;
+}
+
+/* Makes the next run look at the file again. */
+static void floor_lower(struct sweep *s, struct path_log file)
+{
+    s->log->next_floor_index = min_u64(s->log->next_floor_index, key_of(file));
+}
+
+/* What is kept for something before the window cannot expire until expired_log_holds changes. */
+static void kept_note(struct sweep *s, struct path_log file, uint64_t last_index)
+{
+    if (!retention_keeps_log(s->log->bases, s->window, file.first_index, last_index))
+        floor_lower(s, file);
 }
 
 /* Returns the last entry of an expired segment, or 0 if it is kept.
@@ -31,6 +53,7 @@ static uint64_t segment_judge(struct sweep *s, uint64_t first_index)
     const struct catalog *c = s->log->catalog;
     uint64_t last_index = s->next_index - 1;
     bool stays = first_index >= c->last.first_index || is_kept(s, first_index, first_index);
+    bool is_unread = false;
     if (!stays && is_kept(s, first_index, first_index + SEGMENT_ENTRIES_MAX) &&
         (s->is_at_boundary || is_kept(s, first_index, last_index))) {
         struct segment head;
@@ -39,8 +62,13 @@ static uint64_t segment_judge(struct sweep *s, uint64_t first_index)
             fetch_segment_header(c->repository, &c->timeline.id, first_index, &head, &ignored);
         s->is_at_boundary = err != FETCH_OK;
         last_index = err == FETCH_OK ? head.last.index : last_index;
-        stays = err == FETCH_FAILED || is_kept(s, first_index, last_index);
+        is_unread = err == FETCH_FAILED;
+        stays = is_unread || is_kept(s, first_index, last_index);
     }
+    if (is_unread)
+        floor_lower(s, (struct path_log){ first_index, 0 });
+    else if (stays)
+        kept_note(s, (struct path_log){ first_index, 0 }, last_index);
     s->is_at_boundary |= stays;
     s->next_index = first_index;
     return stays ? 0 : last_index;
@@ -52,17 +80,21 @@ static bool is_expired(struct sweep *s, struct path_log file)
     const struct expired_log *log = s->log;
     if (file.first_index <= log->kept_index)
         return false;
-    if (file.last_index == 0)
+    if (file.last_index == 0) {
         file.last_index = segment_judge(s, file.first_index);
-    else if (file.last_index >= log->catalog->last.last.index ||
-             is_kept(s, file.first_index, file.last_index))
+    } else if (file.last_index >= log->catalog->last.last.index ||
+               is_kept(s, file.first_index, file.last_index)) {
+        kept_note(s, file, file.last_index);
         return false;
+    }
     for (size_t i = 1; i < log->catalog->base_count && file.last_index > log->bases[i - 1].index;
          i++) {
         if (file.first_index > log->bases[i].index)
             continue;
-        if (log->remover != NULL && !log->follows_expired[i])
+        if (log->remover != NULL && !log->follows_expired[i]) {
+            floor_lower(s, (struct path_log){ file.first_index, 0 });
             return false;
+        }
         log->follows_expired[i] = true;
     }
     return file.last_index > 0;
@@ -80,7 +112,7 @@ static void file_remove(void *owner, struct repository *r, size_t number, void *
     removal->err =
         repository_remove(r, path_log(&s->log->catalog->timeline.id, s->files[number].file).text);
     if (removal->err != REPOSITORY_OK)
-        error_set(&removal->why, "%s", repository_error(r));
+        repository_explain(r, &removal->why);
 }
 
 static void file_count(struct sweep *s, size_t number)
@@ -95,11 +127,13 @@ static bool on_removed(void *owner, size_t number, void *item)
     const struct removal *removal = item;
     if (removal->err == REPOSITORY_OK)
         file_count(s, number);
+    else
+        floor_lower(s, s->files[number].file);
     if (s->log->progress != NULL)
         s->log->progress(s->log->owner, s->log->bytes, s->total_bytes);
     s->log->locked += removal->err == REPOSITORY_E_LOCKED;
     return removal->err == REPOSITORY_OK || removal->err == REPOSITORY_E_LOCKED ||
-           error_set(s->error, "%s", removal->why.message);
+           error_copy(s->error, &removal->why);
 }
 
 static bool batch_sweep(struct sweep *s)
@@ -112,15 +146,11 @@ static bool batch_sweep(struct sweep *s)
             s->files[task.count++] = s->files[i];
     if (s->log->remover != NULL)
         return worker_pool_run(s->log->remover, &task, s->error);
-    for (size_t i = 0; i < task.count; i++)
+    for (size_t i = 0; i < task.count; i++) {
         file_count(s, i);
+        floor_lower(s, s->files[i].file);
+    }
     return true;
-}
-
-static bool is_below_floor(const struct sweep *s, struct path_log file)
-{
-    return file.first_index > 0 && file.first_index <= s->log->kept_index &&
-           file.last_index <= s->log->kept_index;
 }
 
 static bool on_name(void *owner, const struct repository_entry *entry)
@@ -129,24 +159,25 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     struct path_log file = { 0 };
     if (path_parse_segment(entry->name, &file.first_index) || path_parse_bundle(entry->name, &file))
         s->files[s->count++] = (struct catalog_segment){ .file = file, .bytes = entry->bytes };
-    return s->count < BATCH_FILES && !is_below_floor(s, file);
+    return s->count < BATCH_FILES;
 }
 
-static bool dir_sweep(struct sweep *s, const char *dir, uint64_t ceiling)
+static bool dir_sweep(struct sweep *s, const char *dir, uint64_t ceiling, uint64_t duration_ms)
 {
     const struct catalog *c = s->log->catalog;
+    struct series_span span = { max_u64(s->log->floor_index, s->log->kept_index), ceiling,
+                                duration_ms };
     do {
         s->count = 0;
-        if (series_list(c->repository, path_dir(&c->timeline.id, dir).text, &ceiling, on_name, s) !=
+        if (series_sweep(c->repository, path_dir(&c->timeline.id, dir).text, span, on_name, s) !=
             REPOSITORY_OK)
-            return error_set(s->error, "%s", repository_error(c->repository));
+            return repository_explain(c->repository, s->error);
         if (s->count == 0)
             return true;
-        const struct path_log oldest = s->files[s->count - 1].file;
-        ceiling = oldest.last_index > 0 ? oldest.last_index : oldest.first_index;
+        span.ceiling = key_of(s->files[s->count - 1].file);
         if (!batch_sweep(s))
             return false;
-    } while (s->count == BATCH_FILES && ceiling-- > 0);
+    } while (s->count == BATCH_FILES && span.ceiling-- > 0);
     return true;
 }
 
@@ -159,11 +190,25 @@ bool expired_log_sweep(struct expired_log *log, struct error *error)
                        .error = error };
     if (s.files == NULL)
         return error_set(error, "out of memory");
-    const struct retention_base *window = log->bases;
-    while (window->log_kept_until != UINT64_MAX)
-        window++;
+    while (log->bases[s.window].log_kept_until != UINT64_MAX)
+        s.window++;
+    uint64_t index = log->bases[s.window].index;
     log->files = log->locked = log->bytes = 0;
-    bool ok = dir_sweep(&s, "log", window->index + 1) && dir_sweep(&s, "bundles", window->index);
+    log->next_floor_index = index;
+    bool ok = dir_sweep(&s, "log", index + 1, log->duration_ms) &&
+              dir_sweep(&s, "bundles", index, log->duration_ms / MERGE_FANOUT);
     free(s.files);
     return ok;
+}
+
+uint64_t expired_log_holds(const struct retention_base *bases, uint64_t kept_index, uint64_t index)
+{
+    uint64_t sum = kept_index;
+    for (const struct retention_base *base = bases; base->index < index; base++) {
+        if (base->log_kept_until > 0)
+            sum = checksum_u64(checksum_u64(sum, base->index), base->log_kept_until);
+        if (base->log_kept_until == UINT64_MAX) /* as for all later ones */
+            break;
+    }
+    return sum;
 }

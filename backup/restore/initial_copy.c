@@ -197,7 +197,7 @@ static bool recovery_target_find(struct copy *s, const char *text, uint64_t now_
     if (recovery_target_parse(text, now_ms, ret_target, &error))
         return recovery_target_timeline_find(ret_target, &s->catalog);
     if (!recovery_target_restore_point_find(text, &s->catalog, ret_target))
-        return error_set(s->error, "%s", error.message);
+        return error_copy(s->error, &error);
     return !ret_target->is_unsigned ||
            error_set(s->error,
                      "restore point %.64s is not signed by this cluster: if you mean revision "

@@ -8,7 +8,7 @@
 #include "base/number.h"
 
 enum {
-    /* Above these sizes, the transfer costs more than the request, so a second copy is a waste. */
+    /* A request that a bundle saves is worth a second copy of this many bytes. */
     SMALL_SEGMENT_BYTES = 64 << 10,
     SMALL_BUNDLE_BYTES = 1 << 20,
     FULL_BUNDLE_BYTES = 8 << 20,
@@ -17,7 +17,7 @@ enum {
 
 static bool repository_failed(const struct catalog *c)
 {
-    return error_set(c->error, "%s", repository_error(c->repository));
+    return repository_explain(c->repository, c->error);
 }
 
 /* ---- bundling ---- */
@@ -56,10 +56,26 @@ static bool bundle_put(const struct catalog *c, struct bundle *bundle)
            repository_failed(c);
 }
 
-static bool is_input(const struct catalog_segment *file, size_t level)
+/* Counts the files from `at` on that make the next bundle: as many as are small on average, so that
+ * a large one among them does not split it. Returns false if more are needed to tell. */
+static bool inputs_count(const struct merge *m, const struct catalog *c, size_t level, size_t at,
+                         size_t end, size_t *ret_count)
 {
-    return file->file.last_index == 0 ? file->bytes < SMALL_SEGMENT_BYTES
-                                      : level > 0 && file->bytes < SMALL_BUNDLE_BYTES;
+    uint64_t bytes = 0, worth_bytes = 0;
+    *ret_count = 0;
+    for (size_t count = 0; count < m->fanout && bytes < FULL_BUNDLE_BYTES; count++) {
+        if (at + count == end)
+            return false;
+        const struct catalog_segment *input = &c->segments[at + count];
+        bool is_bundle = input->file.last_index > 0;
+        if ((is_bundle && level == 0) || input->bytes >= FULL_BUNDLE_BYTES / 2)
+            break;
+        bytes += input->bytes;
+        worth_bytes += is_bundle ? SMALL_BUNDLE_BYTES : SMALL_SEGMENT_BYTES;
+        if (bytes < worth_bytes)
+            *ret_count = count + 1;
+    }
+    return true;
 }
 
 /* Bundles the files that end before an entry. The last of them wait until there are enough. */
@@ -68,14 +84,9 @@ static bool level_run(struct merge *m, const struct catalog *c, size_t level, ui
     size_t at = catalog_find(c, m->next_index[level]), end = catalog_find(c, before_index);
     for (at = at < c->segment_count ? at : 0; at < end && end < c->segment_count;) {
         struct bundle bundle = { .count = 0 };
-        size_t count = 0;
-        for (uint64_t bytes = 0; count < m->fanout && bytes < FULL_BUNDLE_BYTES; count++) {
-            if (at + count == end)
-                return true;
-            if (!is_input(&c->segments[at + count], level))
-                break;
-            bytes += c->segments[at + count].bytes;
-        }
+        size_t count;
+        if (!inputs_count(m, c, level, at, end, &count))
+            return true;
         bool ok = count < 2 || (bundle_fill(c, at, count, &bundle) &&
                                 (bundle.count < 2 || bundle_put(c, &bundle)));
         at += max_u64(bundle.count, 1);
@@ -148,7 +159,8 @@ static bool copies_remove(const struct catalog *c, struct path_log outer, struct
     for (struct slice rest = bundle; bundle_next(&rest, &file.first_index, &part);)
         if (!file_remove(c, file))
             return false;
-    if (series_list(c->repository, path_dir(&c->timeline.id, "bundles").text, &outer.last_index,
+    if (series_list(c->repository, path_dir(&c->timeline.id, "bundles").text,
+                    (struct series_query){ &outer.last_index, .reach = outer.first_index },
                     on_bundle_name, &inner) != REPOSITORY_OK)
         return false;
     for (size_t i = 0; i < inner.count; i++)

@@ -2,8 +2,8 @@
  *
  * There are two levels, as in Litestream's compaction: `fanout` consecutive segments make a bundle,
  * and `fanout` of those make a larger one. A day of one segment per second is thus read from some
- * 20 large bundles, and about a hundred recent files. Files that are already worth a request are
- * left as they are.
+ * 20 large bundles, and about a hundred recent files. Files that are, on average, already worth a
+ * request are left as they are.
  *
  * Some rounds later, if the repository allows it, the smaller copies are removed. That requires
  * every segment of the bundle, as read back, to equal the stored segment byte for byte. No reader

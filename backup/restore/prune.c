@@ -1,6 +1,5 @@
 #include "backup/restore/prune.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "backup/format/heartbeat.h"
@@ -8,46 +7,19 @@
 #include "backup/format/series.h"
 #include "backup/format/timelines.h"
 #include "backup/repository/probe.h"
-#include "backup/restore/expired_log.h"
+#include "backup/restore/prune_internal.h"
 #include "backup/restore/timestamps.h"
 #include "backup/restore/verify.h"
+#include "base/checksum.h"
 #include "base/number.h"
 #include "state/machine/incident.h"
 
-enum { POLICY_PREDECESSORS_MAX = 1024, CLOCK_CONFLICT_MS = 24 * 3600 * 1000 };
-
-struct prune {
-    const struct prune_options *options;
-    struct catalog *catalog;
-    struct prune_result result;
-    struct retention_base *bases; /* as in the catalog */
-    struct retention_restore_point *restore_points;
-    size_t restore_point_count;
-    uint64_t incident_ms; /* the window reaches back before this; 0: no incident */
-    struct retention_rules rules;
-    struct meta policy;
-    bool has_unsaved_policy;
-    uint64_t end_ms;        /* of the window */
-    uint64_t stored_end_ms; /* when the store received the newest file; 0: unknown or ignored */
-    uint64_t fork_index; /* where the current timeline's history leaves this one; 0: it does not */
-    bool has_parent;
-    uint64_t begin_ms; /* of the window */
-    uint64_t
-        lead_in_index;   /* restore points need the log before the first base backup up to here */
-    uint64_t base_bytes; /* of the expired base backups */
-    struct expired_log expired;
-    struct error *error;
-};
+enum { CLOCK_CONFLICT_MS = 24 * 3600 * 1000 };
 
 static bool catalog_failed(struct prune *p)
 {
     *p->error = *p->catalog->error;
     return false;
-}
-
-static bool repository_failed(struct prune *p)
-{
-    return error_set(p->error, "%s", repository_error(p->catalog->repository));
 }
 
 static void progress_show(const struct prune *p, const char *what, uint64_t bytes, uint64_t total)
@@ -71,6 +43,7 @@ static bool timeline_choose(struct prune *p)
         return catalog_failed(p);
     enum fetch_err err = fetch_timeline(c->repository, &c->timeline.id, &record, p->error);
     p->has_parent = err == FETCH_OK && record.parent_index > 0;
+    p->began_ms = err == FETCH_OK ? record.began_ms : c->bases[0].wall_ms;
     return err != FETCH_FAILED;
 }
 
@@ -90,87 +63,14 @@ static bool incident_find(struct prune *p, uint64_t *ret_ms)
     uint64_t now_ms =
         p->stored_end_ms > 0 ? min_u64(p->options->now_ms, p->stored_end_ms) : p->options->now_ms;
     *ret_ms = 0;
+    if (p->ended) /* the current timeline's incidents decide when it expires */
+        return true;
     if (meta_read(p->catalog->repository, &p->catalog->timeline.id, META_INCIDENT, ret_ms) !=
         REPOSITORY_OK)
         return repository_failed(p);
     if (*ret_ms + INCIDENT_PRUNE_HOLD_MS <= now_ms)
         *ret_ms = 0;
     return true;
-}
-
-static bool policy_load(struct prune *p, const struct timeline_id *timeline,
-                        struct meta *ret_policy)
-{
-    const struct retention_rules *first = &p->options->first_rules;
-    *ret_policy =
-        (struct meta){ META_WINDOW, 4,
-                       .values = { first->window_ms, first->days, first->weeks, first->months } };
-    return meta_load(p->catalog->repository, timeline, POLICY_PREDECESSORS_MAX, ret_policy) ==
-               REPOSITORY_OK ||
-           repository_failed(p);
-}
-
-/* The current timeline must not inherit a policy that was meant to clear out an earlier one. */
-static bool policy_pass_on(struct prune *p)
-{
-    const struct catalog *c = p->catalog;
-    struct timeline_head head;
-    struct meta policy;
-    if (!timelines_head(c->repository, c->timeline.id.cluster_id, &head, p->error))
-        return false;
-    if (timeline_number(&head.current.id) <= timeline_number(&c->timeline.id))
-        return true;
-    return policy_load(p, &head.current.id, &policy) &&
-           (policy.version > 0 ||
-            meta_store(c->repository, &head.current.id, &policy) == REPOSITORY_OK ||
-            repository_failed(p));
-}
-
-/* A policy that keeps less is usually a typo, and removal cannot be undone. */
-static bool policy_find(struct prune *p)
-{
-    static const char *const flags[] = { "window", "days", "weeks", "months" };
-    const struct prune_options *o = p->options;
-    const bool is_default[] = { o->is_default.window, o->is_default.days, o->is_default.weeks,
-                                o->is_default.months };
-    uint64_t rules[] = { o->rules.window_ms, o->rules.days, o->rules.weeks, o->rules.months };
-    if (!policy_load(p, &p->catalog->timeline.id, &p->policy))
-        return false;
-    p->has_unsaved_policy = p->policy.version == 0;
-    for (size_t i = 0; i < p->policy.count; i++) {
-        uint64_t recorded = min_u64(p->policy.values[i], i == 0 ? INT64_MAX : UINT32_MAX);
-        if (is_default[i]) {
-            rules[i] = max_u64(rules[i], recorded);
-            continue;
-        }
-        if (rules[i] < recorded && !o->is_forced)
-            return i == 0 ? error_set(p->error,
-                                      "--window is shorter than the previous window of %gh; add "
-                                      "--force to confirm",
-                                      (double)recorded / 3600000)
-                          : error_set(p->error,
-                                      "--%s is less than the previous %" PRIu64
-                                      "; add --force to confirm",
-                                      flags[i], recorded);
-        p->has_unsaved_policy |= rules[i] != recorded;
-        p->policy.values[i] = rules[i];
-    }
-    p->rules = (struct retention_rules){ rules[0], (uint32_t)rules[1], (uint32_t)rules[2],
-                                         (uint32_t)rules[3] };
-    return true;
-}
-
-/* A full repository has no space for the record until something has been removed. */
-static bool policy_save(struct prune *p, enum repository_err tolerated)
-{
-    if (!p->has_unsaved_policy || p->options->is_dry)
-        return true;
-    if (p->options->is_forced && !policy_pass_on(p))
-        return tolerated != REPOSITORY_OK; /* it is tried again at the end */
-    enum repository_err err =
-        meta_store(p->catalog->repository, &p->catalog->timeline.id, &p->policy);
-    p->has_unsaved_policy = err != REPOSITORY_OK;
-    return err == REPOSITORY_OK || err == tolerated || repository_failed(p);
 }
 
 /* A superseded cluster may go on writing. That must not expire the history before the fork, which
@@ -275,12 +175,22 @@ static bool restore_point_index_find(struct prune *p, const struct restore_point
            index_find(p, i - 1, restore_point->revision, ret_index);
 }
 
+/* Restore points come and go, so their number does not show a change. */
+static uint64_t restore_points_sum(const struct restore_point *points, size_t count)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < count; i++)
+        sum = checksum_u64(checksum_u64(sum, points[i].index), (uint64_t)points[i].revision);
+    return sum;
+}
+
 static bool restore_points_find(struct prune *p)
 {
     struct restore_point *restore_points;
     if (restore_points_read(p->catalog->repository, &p->catalog->timeline.id, &restore_points,
                             &p->restore_point_count, p->error) != FETCH_OK)
         return false;
+    p->restore_point_sum = restore_points_sum(restore_points, p->restore_point_count);
     p->restore_points = calloc(p->restore_point_count + 1, sizeof *p->restore_points);
     bool ok = p->restore_points != NULL || error_set(p->error, "out of memory");
     for (size_t i = 0; i < p->restore_point_count && ok; i++)
@@ -319,6 +229,7 @@ static bool retention_apply(struct prune *p, uint64_t end_ms)
     if (p->result.is_held)
         rules.window_ms = end_ms - p->incident_ms + 1;
     p->begin_ms = end_ms - min_u64(rules.window_ms, end_ms);
+    p->result.applied = (struct prune_applied){ rules, end_ms, p->stored_end_ms };
     for (;;) { /* each round but the last corrects the time of one base backup */
         struct timestamps_before before;
         size_t first = 0;
@@ -368,6 +279,8 @@ static bool retention_decide(struct prune *p)
                                                .wall_ms = c->bases[i].wall_ms };
     if (!retention_apply(p, p->end_ms))
         return false;
+    for (size_t i = 0; p->ended && i < p->ended->base_count; i++)
+        p->bases[i].is_kept |= p->ended->bases[i].is_kept;
     for (size_t i = c->base_count; i > 0 && p->bases[i - 1].log_kept_until == UINT64_MAX; i--)
         p->result.since_ms = c->bases[i - 1].wall_ms;
     bases_count(p);
@@ -385,7 +298,7 @@ static bool object_remove(struct prune *p, const char *name, uint64_t bytes)
         return true;
     }
     if (err != REPOSITORY_OK)
-        return error_set(p->error, "%s", repository_error(r));
+        return repository_explain(r, p->error);
     p->result.objects_removed++;
     p->result.bytes_removed += bytes;
     return true;
@@ -413,27 +326,32 @@ static bool on_file(void *owner, const struct repository_entry *entry)
 
 typedef bool prune_file_fn(struct prune *p, void *state, const char *name, uint64_t bytes);
 
-/* Passes each file of a series to `take`, newest first. */
-static bool series_prune(struct prune *p, const char *series, prune_file_fn *take, void *state)
+/* Passes each file in a span of a series to `take`, newest first. */
+static bool span_prune(struct prune *p, const char *series, struct series_span span,
+                       prune_file_fn *take, void *state)
 {
     struct repository *r = p->catalog->repository;
     struct object_path dir = path_dir(&p->catalog->timeline.id, series);
-    uint64_t ceiling = UINT64_MAX;
     struct files *files = calloc(1, sizeof *files);
     if (files == NULL)
         return error_set(p->error, "out of memory");
     bool ok;
     do {
         files->count = 0;
-        ok = series_list(r, dir.text, &ceiling, on_file, files) == REPOSITORY_OK ||
-             error_set(p->error, "%s", repository_error(r));
+        ok = series_sweep(r, dir.text, span, on_file, files) == REPOSITORY_OK ||
+             repository_explain(r, p->error);
         for (size_t i = 0; i < files->count && ok; i++)
             ok = take(p, state, files->names[i].text, files->bytes[i]);
         files->after = files->names[BATCH_FILES - 1];
     } while (ok && files->count == BATCH_FILES &&
-             series_key_parse(files->after.text + strlen(dir.text), &ceiling));
+             series_key_parse(files->after.text + strlen(dir.text), &span.ceiling));
     free(files);
     return ok;
+}
+
+static bool series_prune(struct prune *p, const char *series, prune_file_fn *take, void *state)
+{
+    return span_prune(p, series, (struct series_span){ .ceiling = UINT64_MAX }, take, state);
 }
 
 /* Returns the base backup with this index, or NULL if its manifest is missing or unreadable. */
@@ -498,12 +416,37 @@ static uint64_t kept_index_of(const struct prune *p)
     return p->has_parent ? p->lead_in_index : 0;
 }
 
+/* The record of the last run is not signed, but can only make this one remove less. */
+static bool last_run_find(struct prune *p)
+{
+    p->run = (struct meta){ .key = META_PRUNED, .count = PRUNED_VALUES };
+    enum repository_err err =
+        meta_load(p->catalog->repository, &p->catalog->timeline.id, 0, &p->run);
+    if (p->options->is_forced)
+        memset(p->run.values, 0, sizeof p->run.values);
+    return err == REPOSITORY_OK || err == REPOSITORY_E_COLD || err == REPOSITORY_E_ABSENT ||
+           repository_failed(p);
+}
+
+/* Returns for how long files have piled up above a floor that the last run has recorded. */
+static uint64_t backlog_ms(const struct prune *p, uint64_t floor)
+{
+    uint64_t since_ms = floor > 0 ? p->run.values[PRUNED_WALL_MS] : p->began_ms;
+    return p->options->now_ms - min_u64(since_ms, p->options->now_ms);
+}
+
 static bool expired_log_find(struct prune *p)
 {
     const struct catalog *c = p->catalog;
+    uint64_t floor = p->run.values[PRUNED_INDEX];
+    if (p->run.values[PRUNED_HOLDS] != expired_log_holds(p->bases, kept_index_of(p), floor))
+        floor = 0;
+    p->floor_limit = UINT64_MAX;
     p->expired = (struct expired_log){ .catalog = c,
                                        .bases = p->bases,
                                        .kept_index = kept_index_of(p),
+                                       .floor_index = floor,
+                                       .duration_ms = backlog_ms(p, floor),
                                        .progress = on_log_progress,
                                        .owner = p,
                                        .follows_expired = calloc(c->base_count, sizeof(bool)) };
@@ -530,6 +473,7 @@ static bool history_keep(struct prune *p, size_t cold)
         p->bases[i].is_kept = true;
     bases_count(p);
     p->expired.kept_index = p->bases[cold].index;
+    p->floor_limit = p->expired.next_floor_index;
     return expired_log_sweep(&p->expired, p->error);
 }
 
@@ -578,8 +522,9 @@ static bool inputs_recheck(struct prune *p)
     if (!incident_find(p, &incident_ms) ||
         restore_points_read(c->repository, &c->timeline.id, &points, &count, p->error) != FETCH_OK)
         return false;
+    uint64_t sum = restore_points_sum(points, count);
     free(points);
-    return (policy.version == p->policy.version && count == p->restore_point_count &&
+    return (policy.version == p->policy.version && sum == p->restore_point_sum &&
             incident_ms == p->incident_ms) ||
            error_set(p->error, "nothing is removed: the retention policy, the restore points or "
                                "the open incidents have changed meanwhile; run it again");
@@ -630,11 +575,20 @@ static bool meta_prune(struct prune *p, void *state, const char *name, uint64_t 
 static bool run_finish(struct prune *p)
 {
     const struct catalog *c = p->catalog;
-    struct meta run = { META_PRUNED, 2, .values = { p->options->now_ms, p->rules.window_ms } };
-    if (!heartbeats_prune(c->repository, &c->timeline.id, p->error) ||
+    uint64_t heartbeat = p->run.values[PRUNED_HEARTBEAT];
+    uint64_t floor = min_u64(p->expired.next_floor_index, p->floor_limit);
+    struct meta run = { META_PRUNED, PRUNED_VALUES,
+                        .values = { [PRUNED_WALL_MS] = p->options->now_ms,
+                                    [PRUNED_WINDOW_MS] = p->rules.window_ms,
+                                    [PRUNED_HEARTBEAT] = heartbeat,
+                                    [PRUNED_INDEX] = floor,
+                                    [PRUNED_HOLDS] =
+                                        expired_log_holds(p->bases, kept_index_of(p), floor) } };
+    if (!heartbeats_prune(c->repository, &c->timeline.id, backlog_ms(p, heartbeat),
+                          &run.values[PRUNED_HEARTBEAT], p->error) ||
         !probe_prune(c->repository, p->options->now_ms, p->error) ||
         !series_prune(p, META_SCRUBBED, meta_prune, &(struct meta){ .key = META_SCRUBBED }) ||
-        !series_prune(p, META_PRUNED, meta_prune, &run) || !policy_save(p, REPOSITORY_OK))
+        !series_prune(p, META_PRUNED, meta_prune, &run) || !prune_policy_save(p, REPOSITORY_OK))
         return false;
     enum repository_err err = meta_store(c->repository, &c->timeline.id, &run);
     return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS || repository_failed(p);
@@ -647,6 +601,29 @@ bool prune_is_denied(const struct catalog *c)
            !repository_may_remove(c->repository);
 }
 
+static bool expired_find(struct prune *p)
+{
+    return fork_find(p) && incident_find(p, &p->incident_ms) && restore_points_find(p) &&
+           retention_decide(p) && last_run_find(p) && expired_log_find(p) &&
+           (p->options->only_counts || (replacements_verify(p) && inputs_recheck(p)));
+}
+
+static bool expired_remove(struct prune *p)
+{
+    return series_prune(p, "base", base_file_prune, &(struct base_scan){ 0 }) && log_remove(p) &&
+           series_prune(p, "verifications", verification_prune, &(struct verification_scan){ 0 }) &&
+           (p->options->is_dry || run_finish(p));
+}
+
+static bool prune_end(struct prune *p, bool ok, struct prune_result *ret_result)
+{
+    free(p->expired.follows_expired);
+    free(p->bases);
+    free(p->restore_points);
+    *ret_result = p->result;
+    return ok;
+}
+
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,
                struct error *error)
 {
@@ -654,17 +631,88 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
     bool ok = timeline_choose(&p);
     p.catalog->stops_at_cold = true;
     ok = ok && (catalog_extend_bases(p.catalog, CATALOG_ALL) || catalog_failed(&p)) &&
-         order_check(&p) && policy_find(&p) && policy_save(&p, REPOSITORY_E_FULL) && end_find(&p) &&
-         fork_find(&p) && incident_find(&p, &p.incident_ms) && restore_points_find(&p) &&
-         retention_decide(&p) && expired_log_find(&p) && replacements_verify(&p) &&
-         inputs_recheck(&p);
-    ok = ok && series_prune(&p, "base", base_file_prune, &(struct base_scan){ 0 }) &&
-         log_remove(&p) &&
-         series_prune(&p, "verifications", verification_prune, &(struct verification_scan){ 0 }) &&
-         (options->is_dry || run_finish(&p));
-    free(p.expired.follows_expired);
-    free(p.bases);
-    free(p.restore_points);
-    *ret_result = p.result;
+         order_check(&p) && prune_policy_find(&p) && prune_policy_save(&p, REPOSITORY_E_FULL) &&
+         end_find(&p) && expired_find(&p) && expired_remove(&p);
+    return prune_end(&p, ok, ret_result);
+}
+
+/* ---- a timeline that has ended ---- */
+
+static bool is_unneeded(const struct prune *p)
+{
+    bool is = !p->ended->is_needed && p->restore_point_count == 0;
+    for (size_t i = 0; i < p->ended->base_count; i++)
+        is &= !p->ended->bases[i].is_kept;
+    return is;
+}
+
+static bool any_file_prune(struct prune *p, void *, const char *name, uint64_t bytes)
+{
+    return object_remove(p, name, bytes);
+}
+
+static bool state_save(struct prune *p, enum meta_ended state)
+{
+    return meta_write(p->catalog->repository, &p->catalog->timeline.id, META_ENDED, state) ==
+               REPOSITORY_OK ||
+           repository_failed(p);
+}
+
+/* The newest manifest goes last, so the timeline can be replayed for as long as it has any. */
+static bool manifests_remove(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    for (size_t i = 0; i < c->base_count && p->result.objects_locked == 0; i++)
+        if (p->bases[i].is_kept &&
+            !object_remove(p, path_base_manifest(&c->timeline.id, c->bases[i].pos.index).text, 0))
+            return false;
+    return true;
+}
+
+/* Removes the base backups and the log that are left. The log before `floor` is gone already. */
+static bool rest_remove(struct prune *p, uint64_t floor)
+{
+    const struct series_span span = { floor, p->catalog->max_index, 24 * 3600 * 1000 };
+    return p->result.objects_locked > 0 ||
+           (series_prune(p, "base", any_file_prune, nullptr) &&
+            span_prune(p, "bundles", span, any_file_prune, nullptr) &&
+            span_prune(p, "log", span, any_file_prune, nullptr) &&
+            (p->options->is_dry || p->result.objects_locked > 0 || state_save(p, ENDED_REMOVED)));
+}
+
+/* A dry run has removed nothing before, so it counts everything afresh. */
+static bool whole_remove(struct prune *p)
+{
+    bool is_dry = p->options->is_dry;
+    uint64_t floor = min_u64(p->expired.next_floor_index, p->floor_limit);
+    if (is_dry)
+        p->result.objects_removed = p->result.bytes_removed = 0;
+    bool ok = (is_dry || p->result.objects_locked > 0 ||
+               (state_save(p, ENDED_EXPIRED) && manifests_remove(p))) &&
+              rest_remove(p, floor);
+    if (p->result.objects_locked == 0) {
+        p->result.bases_removed = p->catalog->base_count;
+        p->result.bases_kept = 0;
+    }
     return ok;
+}
+
+bool prune_run_ended(const struct prune_options *options, const struct prune_ended *ended,
+                     struct prune_result *ret_result, struct error *error)
+{
+    struct catalog *c = options->catalog;
+    struct prune p = { .options = options,
+                       .catalog = c,
+                       .ended = ended,
+                       .policy.key = META_WINDOW,
+                       .end_ms = catalog_end(c).wall_ms,
+                       .error = error };
+    if (c->base_count == 0)
+        return prune_end(&p, last_run_find(&p) && rest_remove(&p, p.run.values[PRUNED_INDEX]),
+                         ret_result);
+    bool ok = timeline_choose(&p) && order_check(&p) &&
+              (meta_load(c->repository, &c->timeline.id, 0, &p.policy) == REPOSITORY_OK ||
+               repository_failed(&p)) &&
+              expired_find(&p) && expired_remove(&p) && (!is_unneeded(&p) || whole_remove(&p));
+    return prune_end(&p, ok, ret_result);
 }

@@ -13,7 +13,10 @@
  * other pruners and later timelines. A base backup must be old enough by the clocks of the cluster,
  * of the pruner and of the store. The window of a superseded timeline ends where it was superseded.
  * The last base backup before that fork and the log up to it always stay, since the child's log
- * continues them.
+ * continues them. Only prune_ended.h removes those.
+ *
+ * Each run records how far it has got, and the next one lists the log and the heartbeats only from
+ * there (A1). It starts over if what keeps older log has changed, such as the restore points.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Errors:   false, with a message in `error`. Anything already removed was not needed. */
@@ -38,12 +41,21 @@ struct prune_options {
     struct retention_rules first_rules; /* the policy to assume if none is recorded */
     uint64_t now_ms; /* local time, so that a future timestamp cannot make everything look old */
     bool is_dry;     /* only count */
-    bool is_forced;  /* accept rules that keep less, and ignore the store's clock */
+    bool only_counts; /* with is_dry: verify nothing either */
+    bool is_forced;   /* accept rules that keep less; ignore the store's clock and earlier runs */
     void (*progress)(void *owner, const char *what, uint64_t bytes, uint64_t total); /* or NULL */
     void *owner;
 };
 
+/* The policy as a run has applied it. */
+struct prune_applied {
+    struct retention_rules rules; /* with any extension for an incident */
+    uint64_t end_ms;              /* of the window */
+    uint64_t stored_end_ms;       /* by the store's clock; 0: unknown or ignored */
+};
+
 struct prune_result {
+    struct prune_applied applied;
     size_t bases_kept;
     size_t bases_removed;
     size_t objects_removed;

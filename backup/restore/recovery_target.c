@@ -159,7 +159,7 @@ static bool restore_point_lookup(const char *name, const struct catalog *c,
                                   .revision = restore_point.revision,
                                   .index = restore_point.index,
                                   .is_unsigned = !restore_point.is_authentic };
-    return err == FETCH_OK || error_set(c->error, "%s", error.message);
+    return err == FETCH_OK || error_copy(c->error, &error);
 }
 
 bool recovery_target_timeline_previous(struct catalog *c, bool *ret_found)

@@ -488,7 +488,7 @@ static bool file_redo(struct redo *p, const struct reader *got)
     case FETCH_OK:
         return segment_redo(p, &got->segment, slice_of(got->entries, got->size));
     case FETCH_FAILED:
-        return error_set(p->error, "%s", got->error.message);
+        return error_copy(p->error, &got->error);
     case FETCH_ABSENT:
         p->is_stale = p->relisted_index != index;
         p->relisted_index = index;
@@ -540,7 +540,7 @@ static bool log_redo(struct redo *p, struct reader *readers, size_t reader_count
     while (ok && p->is_stale) {
         p->is_stale = false;
         ok = catalog_log_list(c) ? files_redo(p, readers, reader_count)
-                                 : error_set(p->error, "%s", c->error->message);
+                                 : error_copy(p->error, c->error);
     }
     return ok;
 }

@@ -17,9 +17,6 @@
 #include "base/error.h"
 #include "state/machine/machine.h"
 
-/* Part of the message when a state hash does not match. */
-#define REPLAY_DIFFERS_TEXT "differs from the cluster's"
-
 struct loop;
 struct replay;
 

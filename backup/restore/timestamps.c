@@ -50,7 +50,7 @@ static void header_read(void *owner, struct repository *r, size_t number, void *
 
 static bool item_check(struct scan *s, const struct item *file)
 {
-    return file->err != FETCH_FAILED || error_set(s->error, "%s", file->why.message);
+    return file->err != FETCH_FAILED || error_copy(s->error, &file->why);
 }
 
 static struct entry_header entry_take(struct slice *rest)
@@ -174,7 +174,7 @@ bool timestamps_scan_before(const struct catalog *c, const struct worker_pool *w
         weight += TIMELINE_WEIGHT;
     }
     *ret_before = s.before;
-    return err != FETCH_FAILED || error_set(error, "%s", why.message);
+    return err != FETCH_FAILED || error_copy(error, &why);
 }
 
 /* ---- after an entry ---- */

@@ -16,7 +16,7 @@ static bool timeline_find_signed(struct repository *r, const struct timeline_id 
         repository_get(r, path_timeline_object(timeline).text, 0, bytes, sizeof bytes, &got);
     if (err != REPOSITORY_OK)
         return err == REPOSITORY_E_ABSENT || err == REPOSITORY_E_COLD ||
-               error_set(error, "%s", repository_error(r));
+               repository_explain(r, error);
     *ret_found = container_is_signed(slice_of(bytes, got.size));
     return true;
 }
@@ -46,13 +46,17 @@ bool trust_check(struct repository *r, struct error *error)
     const struct backup_keys *keys = repository_keys(r);
     if (keys_can_verify(keys))
         return true;
+    bool is_signed = false;
+    if (keys == NULL && !trust_find_signed(r, &is_signed, error))
+        return false;
     if (keys != NULL)
-        return error_set(error, "the key file has no signer, so a forged backup would not be "
-                                "detected: add the recovery key's line \"# holdfast1…\"");
-    bool is_signed;
-    return trust_find_signed(r, &is_signed, error) &&
-           (!is_signed ||
-            error_set(error, "the backup is signed, but there is no key to check its signatures: "
-                             "pass the recovery key, or a file with its holdfast1… line, as "
-                             "--keys (holdfastd: --backup-keys)"));
+        error_set(error, "the key file has no signer, so a forged backup would not be "
+                         "detected: add the recovery key's line \"# holdfast1…\"");
+    else if (is_signed)
+        error_set(error, "the backup is signed, but there is no key to check its signatures: "
+                         "pass the recovery key, or a file with its holdfast1… line, as "
+                         "--keys (holdfastd: --backup-keys)");
+    else
+        return true;
+    return error_because(error, CAUSE_NO_KEY);
 }

@@ -76,7 +76,7 @@ static bool segment_create(struct appender *a, struct repository *r, struct erro
     a->outcome = err == REPOSITORY_OK ? APPEND_STORED : APPEND_OBSTRUCTED;
     if (err != REPOSITORY_E_EXISTS)
         return err == REPOSITORY_OK || err == REPOSITORY_E_OBSTRUCTED ||
-               error_set(error, "%s", repository_error(r));
+               repository_explain(r, error);
     enum fetch_err read =
         fetch_segment_header(r, &a->segment.timeline, a->segment.first_index, &a->theirs, error);
     if (read == FETCH_OK)

@@ -301,6 +301,7 @@ struct archive_status archive_status(const struct archive *a)
         status.unpruned_s = (now_ms - a->prune_due_ms) / 1000;
     status.fence_error = a->chain.health.last_error.message;
     status.failing_fence_checks = status.fence_error[0] != '\0';
+    status.lacks_keys = a->chain.now.lacks_keys && a->chain.health.last_error.cause == CAUSE_NO_KEY;
     status.seen_ms = a->ship.observed.until_ms;
     if (a->ship.appender.log)
         status.waiting_bytes = log_reader_waiting(a->ship.appender.log).bytes;

@@ -70,6 +70,7 @@ struct archive_status {
     uint64_t unpruned_s;    /* leader only: for how long expired files have accumulated */
     /* of the last operation; "": it succeeded, or this member is not the leader */
     const char *last_error;
+    bool lacks_keys; /* leader only: the archive is encrypted, but it has no --backup-keys */
     uint64_t failing_fence_checks; /* leader only: at most one per repository */
     const char *fence_error;       /* of the first failing check; "": none */
 };

@@ -129,7 +129,7 @@ static bool files_find(struct base_writer *w, struct repository *r, struct error
     struct object_path dir = path_base_file(&w->base.timeline, w->base.pos.index, "");
     struct files files = { .base = &w->base };
     if (repository_list(r, dir.text, "", on_name, &files) != REPOSITORY_OK)
-        return error_set(error, "%s", repository_error(r));
+        return repository_explain(r, error);
     if (files.count >= w->base.file_count)
         return true;
     w->obstacle = BASE_FILES_LOST;
@@ -158,7 +158,7 @@ bool base_writer_put(struct base_writer *w, struct repository *r, struct error *
     enum repository_err err = repository_create(r, name.text, slice_of(w->object, w->object_bytes));
     if (err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED)
         w->obstacle = BASE_NAME_TAKEN;
-    return err == REPOSITORY_OK || error_set(error, "%s", repository_error(r));
+    return err == REPOSITORY_OK || repository_explain(r, error);
 }
 
 void base_writer_put_done(struct base_writer *w, bool ok, const struct error *error)

@@ -485,7 +485,7 @@ static void health_update(struct archive *a, bool ok, uint64_t now_ms)
     else if (ok)
         c->now.reached_ms = now_ms;
     if (!ok || error_is_set(&why))
-        fence_check_fail(&c->health, why.message);
+        fence_check_fail(&c->health, &why);
     else
         fence_check_succeed(&c->health, now_ms + heartbeat_interval_ms(a));
 }

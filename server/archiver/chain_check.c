@@ -161,7 +161,7 @@ static bool plaintext_check(struct chain_check *c, struct repository *r, struct 
         return true;
     }
     if (repository_get(r, manifest.text, 0, prefix, sizeof prefix, &got) != REPOSITORY_OK)
-        return error_set(error, "%s", repository_error(r));
+        return repository_explain(r, error);
     const struct timeline_record expired = { .needs_keys =
                                                  container_is_signed(slice_of(prefix, got.size)) };
     IGNORE(!timeline_keys_check(&expired, &c->keys_error), "the caller looks at keys_error");

@@ -302,7 +302,7 @@ void chain_rule_explain(const struct chain_view *v, const struct timeline_head *
                         "cluster with the same ID: give --backup-repository a directory or prefix "
                         "of its own, and run `holdfastctl backup init` on it");
     else if (verdict == CHAIN_UNKNOWN && error_is_set(&head->unreadable))
-        error_set(text, "%s", head->unreadable.message);
+        error_copy(text, &head->unreadable);
     else if (verdict == CHAIN_UNKNOWN && current->number == 0)
         error_set(text,
                   "the repository has neither this cluster's timeline %" PRIu32 " nor a marker: "

@@ -19,7 +19,7 @@ struct fence_check {
 /* Marks a check as due now, unless one is already overdue. */
 void fence_check_expect(struct fence_check *f, uint64_t now_ms);
 void fence_check_succeed(struct fence_check *f, uint64_t next_ms);
-void fence_check_fail(struct fence_check *f, const char *why);
+void fence_check_fail(struct fence_check *f, const struct error *why);
 
 /* Reports a check that is overdue. */
 void fence_check_turn(struct fence_check *f, uint64_t now_ms);

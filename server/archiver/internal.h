@@ -4,6 +4,7 @@
 #define SERVER_ARCHIVER_INTERNAL_H
 
 #include "backup/format/damage.h"
+#include "backup/format/replay_cost.h"
 #include "backup/restore/merge.h"
 #include "base/error.h"
 #include "server/archiver/appender.h"
@@ -31,9 +32,13 @@ struct upload {
     uint64_t verified_ms;       /* 0: no verification record was found */
     uint32_t repairs;           /* base backups for failed verifications, since a quiet interval */
     uint32_t repairs_if_stored; /* decided at the start: a scan may see the manifest before us */
+    bool is_repair;             /* likewise */
+    uint64_t repaired_ms;       /* wall clock of the last one */
     uint32_t abandoned;         /* attempts since the last success */
     bool has_yielded;           /* one of them was abandoned for a request to reclaim space */
     uint64_t retry_ms;          /* earliest start of the next attempt */
+    struct backup_bytes log_bytes; /* that this member has shipped since log_base_index */
+    uint64_t log_base_index;
 };
 
 /* ---- ship.c: log shipping ---- */
@@ -84,6 +89,7 @@ struct scan_result {
 struct observed_state {
     uint64_t until_ms;   /* the latest restorable time; 0: none, or no scan yet */
     uint64_t base_index; /* of the newest base backup */
+    struct backup_bytes base_bytes;
     uint64_t due_index;  /* the log once reached this entry, but now ends earlier; 0: no loss */
     bool has_loss;       /* a loss that only a new base backup can repair */
 };
@@ -192,6 +198,8 @@ void ship_close(struct archive *a);
 void upload_init(struct archive *a);
 /* Queues a base backup of the timeline that is being shipped. */
 void upload_begin(struct archive *a);
+/* Counts a segment toward the cost of a replay, which may call for an early base backup. */
+void upload_on_segment(struct archive *a, struct backup_bytes bytes);
 /* Whether the snapshot is taken, so that shipping can resume after base.pos. */
 bool upload_has_position(const struct upload *u);
 bool upload_is_over(const struct upload *u);

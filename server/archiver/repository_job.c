@@ -95,7 +95,7 @@ bool repository_job_is(const struct io_job *io_job)
 
 bool repository_job_fail(struct repository_job *job)
 {
-    return error_set(&job->error, "%s", repository_error(job->repository));
+    return repository_explain(job->repository, &job->error);
 }
 
 bool repository_job_defer(struct repository_job *job, uint64_t delay_ms, const char *why)

@@ -53,8 +53,11 @@ static bool segment_find(struct repository_job *job, const struct timeline_id *t
                          const struct scan_target *expected, struct last_segment *ret_last)
 {
     *ret_last = (struct last_segment){ .expected = expected, .ceiling = UINT64_MAX };
-    return series_list(job->repository, path_dir(timeline, "log").text, &ret_last->ceiling,
-                       on_segment_name, ret_last) == REPOSITORY_OK ||
+    uint64_t reach =
+        expected->since.last.index > 0 ? expected->since.last.index : expected->slot.index;
+    const struct series_query query = { &ret_last->ceiling, .reach = max_u64(reach, 1) };
+    return series_list(job->repository, path_dir(timeline, "log").text, query, on_segment_name,
+                       ret_last) == REPOSITORY_OK ||
            repository_job_fail(job);
 }
 
@@ -117,8 +120,9 @@ static bool inherited_gap_find(struct repository_job *job, const struct timeline
     if (expected->scan_count != 1 || !found->has_base || !found->is_complete)
         return true;
     struct inherited i = { .base_index = found->base.pos.index };
-    if (series_list(job->repository, path_dir(timeline, "log").text, &expected->since.first_index,
-                    on_inherited_name, &i) != REPOSITORY_OK)
+    const struct series_query query = { &expected->since.first_index, .reach = i.base_index };
+    if (series_list(job->repository, path_dir(timeline, "log").text, query, on_inherited_name,
+                    &i) != REPOSITORY_OK)
         return repository_job_fail(job);
     for (size_t back = 1; back < i.count && found->is_complete; back++) {
         struct segment head;
@@ -221,6 +225,7 @@ void observed_update(struct observed_state *observed, const struct scan_target *
         observed->has_loss = false;
     observed->has_loss |= expected->slot.base_index > 0 && !(has_base && found->is_complete);
     observed->base_index = base_index;
+    observed->base_bytes = (struct backup_bytes){ found->base.row_bytes, found->base.file_bytes };
     observed->due_index = index < expected->slot.index && base_index < expected->slot.index
                               ? expected->slot.index
                               : 0;

@@ -220,6 +220,8 @@ static void on_stored(struct archive *a)
     s->shipped_term = s->term;
     a->counters.segments++;
     a->counters.segment_bytes += s->appender.stored_bytes;
+    upload_on_segment(
+        a, (struct backup_bytes){ s->appender.end.entry_bytes, s->appender.stored_bytes });
     if (s->is_slot_only)
         s->slot_only = s->appender.end;
     else

@@ -166,6 +166,7 @@ bool successor_complete(struct successor *s, struct repository *r, const struct 
         return error_set(error, "%s has the highest possible number: remove it",
                          path_record(t->id.cluster_id, head->number_max).text);
     timeline_name(t, number, s->random);
+    t->expires_timelines = number == 1;
     bool is_known = epoch_set_has(&t->chain, current->history, current->epoch);
     bool is_rolled_back = is_known && current->number < s->known;
     bool has_expired = current->number == 0 && t->continues;

@@ -131,7 +131,7 @@ static bool is_repair_due(const struct archive *a, uint64_t wall_ms)
     return needs_repair(a) && distance_ms >= (uint64_t)ARCHIVE_REPAIR_MS << a->upload.repairs;
 }
 
-/* Only a whole interval without a base backup resets the wait. A verification that passes does not,
+/* Only a whole interval without a repair resets the wait. A verification that passes does not,
  * since that can be forged as well. */
 static uint32_t repairs_after_next(const struct archive *a)
 {
@@ -139,9 +139,36 @@ static uint32_t repairs_after_next(const struct archive *a)
     uint32_t repairs = a->upload.repairs;
     if (needs_repair(a))
         return repairs + (repairs < REPAIR_DOUBLINGS_MAX);
-    bool is_regular = a->wanted.base_ms > 0 &&
-                      io->ops->wall_ms(io) >= a->wanted.base_ms + a->options.base_interval_ms;
-    return is_regular ? 0 : repairs;
+    bool is_quiet = a->wanted.base_ms > 0 &&
+                    io->ops->wall_ms(io) >= a->upload.repaired_ms + a->options.base_interval_ms;
+    return is_quiet ? 0 : repairs;
+}
+
+/* ---- the cost of a replay ---- */
+
+void upload_on_segment(struct archive *a, struct backup_bytes bytes)
+{
+    struct upload *u = &a->upload;
+    if (u->log_base_index != a->wanted.base_index)
+        u->log_bytes = (struct backup_bytes){};
+    u->log_base_index = a->wanted.base_index;
+    u->log_bytes.raw += bytes.raw;
+    u->log_bytes.stored += bytes.stored;
+}
+
+static bool is_replay_slow(const struct archive *a, uint64_t wall_ms)
+{
+    const struct replication_slot *slot = &a->wanted;
+    if (a->ship.observed.base_index != slot->base_index ||
+        a->upload.log_base_index != slot->base_index || slot->index < slot->base_index ||
+        wall_ms < slot->base_ms)
+        return false;
+    const struct replay_work work = { .base = a->ship.observed.base_bytes,
+                                      .log = a->upload.log_bytes,
+                                      .entries = slot->index - slot->base_index,
+                                      .age_ms = wall_ms - slot->base_ms,
+                                      .is_encrypted = keys_can_verify(a->options.keys) };
+    return replay_cost_needs_base(&work, a->options.base_interval_ms);
 }
 
 /* ---- objects ---- */
@@ -159,6 +186,8 @@ static bool put_run(struct repository_job *job)
 static void on_stored(struct archive *a)
 {
     struct upload *u = &a->upload;
+    if (u->is_repair)
+        u->repaired_ms = u->writer.base.wall_ms;
     u->repairs = u->repairs_if_stored;
     u->abandoned = 0;
     u->has_yielded = false;
@@ -202,7 +231,8 @@ static bool is_requested(const struct archive *a)
            node_status(a->options.node).applied_index >= a->upload.requested_index;
 }
 
-/* The leader takes a base backup if the timeline has none, and then at every interval. A clock that
+/* The leader takes a base backup if the timeline has none, and then at every interval, or
+ * sooner if its log is slow to replay. A clock that
  * was far ahead when it took the last one must not postpone the next. Segments of other writers are
  * compared first, since a base backup of another copy of the cluster would replace their changes.
  */
@@ -214,6 +244,7 @@ static bool is_due(const struct archive *a)
            a->ship.job.failures == 0 && node_leads(a->options.node) &&
            a->ship.appender.end.last.index >= a->ship.ahead_index &&
            (a->wanted.base_index == 0 || is_requested(a) || is_repair_due(a, wall_ms) ||
+            is_replay_slow(a, wall_ms) ||
             wall_ms >= a->wanted.base_ms + a->options.base_interval_ms ||
             a->wanted.base_ms > wall_ms + a->options.base_interval_ms);
 }
@@ -237,6 +268,7 @@ static void idle_turn(struct archive *a, uint64_t now_ms)
         return;
     a->upload.has_next = false;
     a->upload.pace_ms = 0;
+    a->upload.is_repair = needs_repair(a);
     a->upload.repairs_if_stored = repairs_after_next(a);
     base_writer_begin(&a->upload.writer, a->options.io, a->options.node, &a->ship.timeline);
 }

@@ -154,7 +154,7 @@ static const struct flag *const flags[] = {
     OPTION(backup_keys, "backup-keys", FLAG_TEXT, "",
            "key file from `holdfastctl backup init`, or none for a plaintext, unsigned backup"),
     OPTION(backup_base_interval_ms, "backup-base-interval", FLAG_DURATION, "24h",
-           "interval between base backups", .min = 1000, .max = UINT32_MAX),
+           "longest interval between base backups", .min = 1000, .max = UINT32_MAX),
     OPTION(backup_shutdown_timeout_ms, "backup-shutdown-timeout", FLAG_DURATION, "5s",
            "how long a shutdown waits for the last writes to be archived", .max = UINT32_MAX),
     OPTION(backup_heartbeat_timeout_ms, "backup-heartbeat-timeout", FLAG_DURATION, "20s",

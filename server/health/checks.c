@@ -319,7 +319,7 @@ static void check_archive(const struct check *c, const Holdfastpb__BackupStats *
 {
     static const char fix[] = "Restore access to the repository; `holdfastctl top` shows the error "
                               "(runbook: HoldfastArchiveBehind).";
-    if (strstr(b->error, "has no --backup-keys"))
+    if (b->lacks_keys)
         health_note(
             c, HEALTH_FAILED, "Set --backup-keys on all members (docs/backup.md).",
             "nothing is archived: the archive is encrypted, but the leader has no --backup-keys");

@@ -156,6 +156,7 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     to->backup->drill_age_ms = status.drill_age_ms;
     to->backup->is_on_member_disk = archives_are_local(archive);
     to->backup->repository = (char *)(uintptr_t)archives_public_url(archive);
+    to->backup->lacks_keys = status.lacks_keys;
     to->backup->error = (char *)(uintptr_t)status.last_error;
     to->backup->fence_error = (char *)(uintptr_t)status.fence_error;
     return true;

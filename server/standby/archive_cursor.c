@@ -107,6 +107,18 @@ struct path_log archive_cursor_next(const struct archive_cursor *cursor, uint64_
     return (struct path_log){ .first_index = index + 1 };
 }
 
+static enum fetch_err file_locate(struct catalog *c, uint64_t index, struct archive_cursor *cursor,
+                                  struct segment *ret_head)
+{
+    size_t i = catalog_find(c, index);
+    if (!cursor->trusts_bundles || c->damaged_log_count > 0 || i == c->segment_count ||
+        c->segments[i].file.last_index < index)
+        return catalog_log_locate(c, index, &cursor->file, ret_head);
+    cursor->file = c->segments[i].file;
+    ret_head->last.index = cursor->file.last_index;
+    return FETCH_OK;
+}
+
 static enum cursor_err file_find(struct repository *r, const struct timeline_record *timeline,
                                  struct raft_pos at, struct archive_cursor *cursor,
                                  struct error *error)
@@ -121,7 +133,7 @@ static enum cursor_err file_find(struct repository *r, const struct timeline_rec
         return ARCHIVE_CURSOR_FAILED;
     }
     uint64_t next = at.index + 1;
-    enum fetch_err err = catalog_log_locate(&c, next, &cursor->file, &head);
+    enum fetch_err err = file_locate(&c, next, cursor, &head);
     if (err != FETCH_OK || head.last.index < next)
         cursor->file = (struct path_log){ .first_index = next };
     cursor->end = c.segment_count > 0 ? c.last

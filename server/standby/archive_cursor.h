@@ -38,6 +38,9 @@ struct archive_cursor {
     /* The next bundles in that listing. Unlike that of a segment, their names cannot be derived. */
     struct path_log bundles[ARCHIVE_CURSOR_BUNDLES_MAX];
     size_t bundle_count;
+    /* An input, for a caller that reads `file` next, and clears this if that proves damaged. A
+     * bundle is then located by its name, instead of being decrypted to rule out a forgery. */
+    bool trusts_bundles;
     /* Match points: a log that has one of these positions agrees with the archive up to it (Raft
      * §5.3), so those entries need not be read. Set after any result but ARCHIVE_CURSOR_FAILED. */
     uint32_t match_count;

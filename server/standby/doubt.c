@@ -28,7 +28,7 @@ static void save_done(struct record_update *update, int err)
         return;
     doubt_send_cancel(s);
     error_set(&error, "cannot write %s/identity: %s", s->config->data_dir, record_strerror(err));
-    succeed_fail(s, error.message);
+    succeed_fail(s, &error);
 }
 
 void doubt_send_prepare(struct standby *s, const struct timeline_record *record)

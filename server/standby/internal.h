@@ -113,6 +113,7 @@ struct standby {
     struct lineage own;           /* of node_lineage_required */
     struct raft_pos at;           /* the job reads the entry after this one */
     struct archive_cursor cursor; /* where that entry is in the archive */
+    bool has_damaged_bundle;      /* has been read, so their names are no longer trusted */
     bool cannot_record;           /* the promotion's last attempt to store its record has failed */
     bool needs_rescan;            /* the timeline must be looked up again */
     uint64_t scanned_ms;
@@ -146,8 +147,9 @@ void standby_done(struct standby *s);
 
 /* Records an archive failure, and schedules a retry. */
 void standby_fail(struct standby *s, const char *why);
+void standby_fail_with(struct standby *s, const struct error *why); /* keeps the cause */
 
-bool standby_error_is_about_keys(const char *why);
+bool standby_error_is_about_keys(const struct error *error);
 
 /* Abandons the promotion, and tells the operator why. */
 void standby_refuse(struct standby *s, const char *why);
@@ -188,7 +190,7 @@ bool succeed_is_fenced(const struct promotion_view *view, const struct timeline_
  * first term. */
 void succeed_begin(struct standby *s);
 void succeed_send_begin(struct standby *s);
-void succeed_fail(struct standby *s, const char *why); /* this attempt; another follows */
+void succeed_fail(struct standby *s, const struct error *why); /* this attempt; another follows */
 
 /* ---- read.c ---- */
 

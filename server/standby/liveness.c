@@ -12,11 +12,11 @@ static bool read_run(struct repository_job *job)
     if (!timelines_head(job->repository, s->cluster_id, head, &job->error))
         return false;
     if (error_is_set(&head->unreadable))
-        return error_set(&job->error, "%s", head->unreadable.message);
+        return error_copy(&job->error, &head->unreadable);
     if (head->current.number == 0)
         return error_set(&job->error, "the repository has no timeline record of this cluster");
     silence_read(&s->silence, job->repository, &head->current.id);
-    return s->silence.read.ok || error_set(&job->error, "%s", s->silence.read.error.message);
+    return s->silence.read.ok || error_copy(&job->error, &s->silence.read.error);
 }
 
 static void read_done(struct repository_job *job, bool ok)

@@ -82,6 +82,7 @@ static bool segment_run(struct repository_job *job)
     uint8_t *bytes;
     size_t size;
     s->cursor_err = s->has_conflict ? ARCHIVE_CURSOR_DIVERGED : ARCHIVE_CURSOR_OK;
+    s->cursor.trusts_bundles = !s->has_damaged_bundle;
     if (s->needs_rescan && !s->has_conflict)
         s->cursor_err = succeed_cursor_find(s, s->at, &s->cursor);
     if (s->cursor_err == ARCHIVE_CURSOR_DIVERGED || s->cursor_err == ARCHIVE_CURSOR_GONE ||
@@ -93,6 +94,11 @@ static bool segment_run(struct repository_job *job)
                             &s->pending_segment.segment, &bytes, &size, &s->job.error);
     if (s->err == FETCH_ABSENT) /* so that no segment waits for it */
         silence_read(&s->silence, s->job.repository, &s->cursor.target.id);
+    if (s->err == FETCH_DAMAGED && s->cursor.trusts_bundles && s->cursor.file.last_index > 0) {
+        s->has_damaged_bundle = true;
+        if (s->needs_rescan)
+            return segment_run(job);
+    }
     if (s->err == FETCH_DAMAGED)
         archive_cursor_on_damage(s->job.repository, &s->cursor);
     if (s->err != FETCH_OK)
@@ -138,7 +144,7 @@ static void gap_fail(struct standby *s)
                      ". The cluster was restored, and a standby follows it only from a later base "
                      "backup. If it was lost before it had one, run `holdfastctl restore` again: a "
                      "promotion would lose the writes that it has archived");
-    standby_fail(s, s->job.error.message);
+    standby_fail_with(s, &s->job.error);
 }
 
 /* A member may still have the missing entries, so all of them are tried first. */
@@ -343,11 +349,11 @@ static void on_absent(struct standby *s, uint64_t now_ms)
         break;
     case ARCHIVE_CURSOR_END_AHEAD:
         if (s->needs_rescan) /* the file was only just listed */
-            standby_fail(s, s->job.error.message);
+            standby_fail_with(s, &s->job.error);
         s->needs_rescan = true;
         break;
     case ARCHIVE_CURSOR_END_UNKNOWN:
-        standby_fail(s, s->job.error.message);
+        standby_fail_with(s, &s->job.error);
         break;
     }
 }
@@ -399,7 +405,7 @@ static void segment_done(struct repository_job *job, bool ok)
         on_absent(s, now_ms);
     } else if (!ok) {
         pending_segment_drop(&s->pending_segment);
-        standby_fail(s, s->job.error.message);
+        standby_fail_with(s, &s->job.error);
     } else {
         s->needs_rescan = false;
         s->cursor.end = s->pending_segment.segment; /* until a later one is found */

@@ -27,6 +27,12 @@ void standby_fail(struct standby *s, const char *why)
         LOG_WARNF("cannot follow the archive; retrying", log_text("why", why));
 }
 
+void standby_fail_with(struct standby *s, const struct error *why)
+{
+    standby_fail(s, why->message);
+    error_because(&s->job.last_error, why->cause);
+}
+
 /* Jobs of the log receiver do not count: they run independently. */
 static bool is_busy(const struct standby *s)
 {
@@ -511,12 +517,9 @@ void standby_renew(struct standby *s)
 
 /* ---- status ---- */
 
-/* Errors reach the standby as text, through several layers. */
-bool standby_error_is_about_keys(const char *why)
+bool standby_error_is_about_keys(const struct error *error)
 {
-    return strstr(why, container_strerror(CONTAINER_E_NO_KEY)) ||
-           strstr(why, container_strerror(CONTAINER_E_SIGNER)) || strstr(why, "--backup-keys") ||
-           strstr(why, "the key file");
+    return error->cause == CAUSE_NO_KEY || error->cause == CAUSE_SIGNER;
 }
 
 struct standby_status standby_status(const struct standby *s)
@@ -541,7 +544,7 @@ struct standby_status standby_status(const struct standby *s)
         .members_error = s->log_receiver.last_error.message,
         .is_promoted = standby_is_promoting(s) && s->state != STANDBY_INCONSISTENT,
         .last_error = s->job.last_error.message,
-        .lacks_key = standby_error_is_about_keys(s->job.last_error.message),
+        .lacks_key = standby_error_is_about_keys(&s->job.last_error),
         .lease_wait_ms =
             s->promotion.lease_end_ms > now_ms ? s->promotion.lease_end_ms - now_ms : 0,
         .refusal = standby_is_promoting(s) && s->state == STANDBY_INCONSISTENT

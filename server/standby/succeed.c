@@ -143,7 +143,7 @@ bool succeed_head_read(const struct succeed_context *c, struct timeline_head *re
         !timeline_keys_check(&ret_head->current, &c->job->error))
         return false;
     if (error_is_set(&ret_head->unreadable))
-        return error_set(&c->job->error, "%s", ret_head->unreadable.message);
+        return error_copy(&c->job->error, &ret_head->unreadable);
     return ret_head->current.history == c->own.history ||
            error_set(&c->job->error,
                      "the current timeline does not belong to this standby's history");
@@ -225,7 +225,7 @@ static bool make_run(struct repository_job *job)
     if (!succeed_repository_check(&c, &head.current, &heartbeat, &s->verdict))
         return false;
     if (error_is_set(&s->verdict)) /* after a failure, the promotion may do without a record */
-        return !s->view.without_archive || error_set(&job->error, "%s", s->verdict.message);
+        return !s->view.without_archive || error_copy(&job->error, &s->verdict);
     s->successor.record.epoch = epoch_choose(s, &head);
     if (s->view.fence_index != 0) /* a fenced cluster begins no lease */
         s->successor.heartbeat = heartbeat;
@@ -249,11 +249,11 @@ static bool send_run(struct repository_job *job)
     return true;
 }
 
-void succeed_fail(struct standby *s, const char *why)
+void succeed_fail(struct standby *s, const struct error *why)
 {
     s->cannot_record = true;
     s->empty_polls = 0; /* the old cluster may archive more before the next attempt */
-    standby_fail(s, why);
+    standby_fail_with(s, why);
 }
 
 /* A switchover has fenced the old cluster, so it need not wait for a lease. Returns true if the
@@ -263,7 +263,7 @@ static bool outcome_handle(struct standby *s, bool ok)
     if (!standby_is_promoting(s) || s->next_role.promotion.first_term != 0)
         return false; /* the promotion has ended, or continued without this job */
     if (!ok) {
-        succeed_fail(s, s->job.error.message);
+        succeed_fail(s, &s->job.error);
     } else if (error_is_set(&s->verdict)) {
         standby_refuse(s, s->verdict.message);
     } else if (s->is_recorded) {

@@ -34,7 +34,7 @@ static struct name name_of(uint64_t witness, uint64_t number)
 
 static bool repository_failed(const struct repository *r, struct error *error)
 {
-    return error_set(error, "%s", repository_error(r));
+    return repository_explain(r, error);
 }
 
 /* ---- one record ---- */

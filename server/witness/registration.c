@@ -24,7 +24,7 @@ bool witness_registration_put(struct repository *r, uint64_t address_id,
     struct slice value = slice_of_text(strchr(flag.text, '=') + 1);
     return repository_put(r, name_of(address_id).text, REPOSITORY_REPLACE, value) ==
                REPOSITORY_OK ||
-           error_set(error, "%s", repository_error(r));
+           repository_explain(r, error);
 }
 
 bool witness_registration_get(struct repository *r, uint64_t address_id,
@@ -37,7 +37,7 @@ bool witness_registration_get(struct repository *r, uint64_t address_id,
     enum repository_err err =
         repository_get(r, name.text, 0, (uint8_t *)value.text, sizeof value.text - 1, &got);
     if (err != REPOSITORY_OK && err != REPOSITORY_E_ABSENT)
-        return error_set(error, "%s", repository_error(r));
+        return repository_explain(r, error);
     if (err == REPOSITORY_OK && !start_over_parse(value.text, &found))
         return error_set(error, "%s is damaged; delete it if no member has data", name.text);
     *ret_history = (struct peer_history){ found.history, found.timeline };

@@ -3,8 +3,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backup/format/series.h"
+#include "base/number.h"
 #include "tests/sim/fake_repository.h"
 
+enum { MARKERS_MAX = 10000 };
 enum { HOUR_S = 3600, OLD_BYTES = 8 << 20 /* too large to be bundled */ };
 
 /* The old objects of one series. */
@@ -12,6 +15,7 @@ struct past {
     struct object_path dir;
     struct object_path newest;
     uint64_t interval_s; /* between two of them; 0: there are none */
+    uint64_t survivors;  /* where the others have been removed; 0: they are not */
 };
 
 static bool starts_with(const char *text, const char *prefix)
@@ -39,17 +43,18 @@ static struct past past_of(const struct aged_listing *l)
     if (!path_parse_timeline(at, &id))
         return (struct past){ .interval_s = 0 };
     if (strstr(at, "/log/"))
-        return (struct past){ path_dir(&id, "log"), path_segment(&id, 0), 1 };
+        return (struct past){ path_dir(&id, "log"), path_segment(&id, 0), 1, 2 };
     if (strstr(at, "/bundles/") && has_old_bundles(l, &id))
         return (struct past){ path_dir(&id, "bundles"), path_log(&id, (struct path_log){ 1, 1 }),
-                              64 };
+                              64, 2 };
     if (strstr(at, "/heartbeats/") && l->last)
-        return (struct past){ path_dir(&id, "heartbeats"), path_numbered(&id, "heartbeats", 0), 5 };
+        return (struct past){ path_dir(&id, "heartbeats"), path_numbered(&id, "heartbeats", 0), 5,
+                              15 };
     if (strstr(at, "/base/") && l->has_manifest)
-        return (struct past){ path_dir(&id, "base"), path_base_manifest(&id, 0), 12 * HOUR_S };
+        return (struct past){ path_dir(&id, "base"), path_base_manifest(&id, 0), 12 * HOUR_S, 0 };
     if (strstr(at, "/verifications/"))
         return (struct past){ path_dir(&id, "verifications"),
-                              path_verification(&id, SIM_WALL_START_MS), HOUR_S };
+                              path_verification(&id, SIM_WALL_START_MS), HOUR_S, 0 };
     return (struct past){ .interval_s = 0 };
 }
 
@@ -57,7 +62,9 @@ static bool past_visit(struct aged_listing *l, const struct past *past)
 {
     struct object_path name = past->newest;
     size_t size = strlen(name.text);
-    for (uint64_t i = 0; i < l->age_s / past->interval_s; i++) {
+    uint64_t count =
+        l->has_markers && past->survivors > 0 ? past->survivors : l->age_s / past->interval_s;
+    for (uint64_t i = 0; i < count; i++) {
         if (++l->old_count > AGED_LISTING_PAGE_NAMES) {
             sim_fail(l->sim, "A1: %s lists %" PRIu64 " days of old objects in %s", l->reader,
                      l->age_s / (24 * HOUR_S), past->dir.text);
@@ -95,4 +102,32 @@ bool aged_listing_next(struct aged_listing *l, const struct repository_entry *en
     l->has_manifest |= strstr(entry->name, "/manifest") != NULL;
     l->count++;
     return l->visit(l->owner, entry);
+}
+
+/* Returns how many numbers have keys that begin with this text, or UINT64_MAX if it is very many.
+ */
+static uint64_t range_size(const char *key)
+{
+    const struct series_key whole = series_key(0);
+    uint64_t size = 1;
+    for (size_t i = strlen(key); i < SERIES_KEY_BYTES && size != UINT64_MAX; i++)
+        if (whole.text[i] == '9')
+            size = size > UINT64_MAX / 10 ? UINT64_MAX : 10 * size;
+    return size;
+}
+
+uint64_t aged_listing_markers(const struct aged_listing *l, uint64_t objects, uint64_t asked)
+{
+    if (!l->has_markers || l->age_s == 0)
+        return 0;
+    const struct past past = past_of(l);
+    if (past.survivors == 0 || !starts_with(l->prefix, past.dir.text) ||
+        !starts_with(past.newest.text, l->prefix) || asked < objects + past.survivors)
+        return 0;
+    uint64_t markers =
+        min_u64(l->age_s / past.interval_s, range_size(l->prefix + strlen(past.dir.text)));
+    if (markers > MARKERS_MAX)
+        sim_fail(l->sim, "A1: %s makes the store pass %" PRIu64 " delete markers in %s", l->reader,
+                 markers, l->prefix);
+    return markers;
 }

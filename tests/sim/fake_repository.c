@@ -28,7 +28,10 @@ enum {
     MERGE_US = 5000000,   /* between attempts to bundle segments */
     MERGED_SEGMENTS = 4,
     PAGE_LATENCY_FACTOR = 5,
-    SLOW_US = 12000000, /* for a put, with FAKE_REPOSITORY_SLOW */
+    MARKER_US = 5,             /* to pass one */
+    THROTTLE_US_MAX = 1000000, /* that a throttled call spends on its retries */
+    THROTTLE_FAIL_ONE_IN = 4,  /* such calls use them up */
+    SLOW_US = 12000000,        /* for a put, with FAKE_REPOSITORY_SLOW */
 };
 
 struct object {
@@ -112,10 +115,15 @@ static void request_charge(struct repository *r, const char *name, uint64_t late
                  (unsigned long long)h->requests, name);
 }
 
-static void pages_charge(struct repository *r, const char *prefix, uint64_t names)
+/* Returns how many names those pages have asked for. */
+static uint64_t pages_charge(struct repository *r, const char *prefix, uint64_t names)
 {
-    for (uint64_t page = 0; page <= names / AGED_LISTING_PAGE_NAMES; page++)
+    uint64_t asked = 0;
+    for (size_t page = 0; page == 0 || asked < names; page++) {
         request_charge(r, prefix, PAGE_LATENCY_FACTOR);
+        asked += repository_page_names(r, page);
+    }
+    return asked;
 }
 
 void fake_repository_meter(struct repository *r, const char *reader)
@@ -141,8 +149,10 @@ void fake_repository_traits_draw(struct fake_repository *v)
     t->request_us = latencies_us[prng_below(&rng, sizeof latencies_us / sizeof latencies_us[0])];
     t->bundle_fanout = prng_below(&rng, 4) > 0 ? MERGED_SEGMENTS : MERGE_FANOUT;
     t->members_may_remove = prng_below(&rng, 2) == 0;
-    sim_trace_line(v->sim, "repository: %u days old, %u us per request, fanout %zu, removal %d",
-                   (unsigned)days, t->request_us, t->bundle_fanout, t->members_may_remove);
+    t->has_markers = prng_below(&rng, 3) > 0;
+    sim_trace_line(
+        v->sim, "repository: %u days old, %u us per request, fanout %zu, removal %d, markers %d",
+        (unsigned)days, t->request_us, t->bundle_fanout, t->members_may_remove, t->has_markers);
 }
 
 bool fake_repository_has_segment_removal(const struct fake_repository *v)
@@ -163,8 +173,20 @@ static bool is_down(const struct fake_repository *v)
     return prng_below(&period, OUTAGE_ONE_IN) == 0;
 }
 
+/* A back end retries for a while before it gives up, so throttling is mostly latency. */
+static bool throttles(struct fake_repository *v, const struct sim_host *host)
+{
+    if (!host || !host->is_throttled || !sim_host_is_up(host))
+        return false;
+    v->delay_us =
+        min_u64(v->delay_us + prng_below(&v->rng, THROTTLE_US_MAX), FAKE_REPOSITORY_DELAY_US_MAX);
+    return prng_below(&v->rng, THROTTLE_FAIL_ONE_IN) == 0;
+}
+
 static bool fails(struct fake_repository *v, const struct sim_host *host, uint64_t in)
 {
+    if (throttles(v, host))
+        return true;
     if (host && host->repository_call_us > 0 && sim_host_is_up(host))
         v->delay_us = min_u64(v->delay_us + host->repository_call_us, FAKE_REPOSITORY_DELAY_US_MAX);
     if (host && v->trap.hits > 0 &&
@@ -396,17 +418,24 @@ static enum repository_err kind_list(struct repository *r, const char *prefix, c
         (h->host && h->host->cannot_list_log && strstr(prefix, "/log/")))
         return unavailable(r);
     (void)after; /* repository_list skips those names */
-    struct aged_listing l = { v->sim,    h->reader ? v->traits.age_s : 0,
-                              h->reader, prefix,
-                              visit,     .owner = owner };
+    struct aged_listing l = {
+        v->sim,         h->reader ? v->traits.age_s : 0,     h->reader, prefix, visit,
+        .owner = owner, .has_markers = v->traits.has_markers
+    };
     size_t i = object_seek(v, prefix);
+    const size_t first = i;
     while (object_has_prefix(v, i, prefix) &&
            aged_listing_next(&l, &(struct repository_entry){ .name = v->objects[i].name,
                                                              .bytes = v->objects[i].size }))
         i++;
     if (!object_has_prefix(v, i, prefix))
         aged_listing_next(&l, NULL);
-    pages_charge(r, prefix, l.count);
+    uint64_t asked = pages_charge(r, prefix, l.count), objects = 0;
+    while (l.has_markers && objects <= asked && object_has_prefix(v, first + objects, prefix))
+        objects++;
+    uint64_t markers = aged_listing_markers(&l, objects, asked);
+    if (h->host && sim_host_is_up(h->host))
+        v->delay_us += markers * MARKER_US;
     return REPOSITORY_OK;
 }
 

@@ -3,7 +3,8 @@
  *
  * While faults are enabled, it is sometimes unreachable, rejects a call, or loses the response to a
  * call that it has executed. A put is atomic, as the repository interface guarantees.
- * Listings are paged, and must go through the names that they were asked to skip.
+ * Listings are paged, must go through the names that they were asked to skip, and pay for the
+ * delete markers that they pass (aged_listing.h). It throttles the hosts that are marked so.
  *
  * Owner:  the caller.
  * Thread: the simulator's. */
@@ -15,7 +16,7 @@
 #include "base/error.h"
 #include "tests/sim/sim.h"
 
-/* The most by which sim_host.repository_call_us delays a job. */
+/* The most by which sim_host.repository_call_us or throttling delays a job. */
 enum { FAKE_REPOSITORY_DELAY_US_MAX = 5000000 };
 
 struct fake_repository;
@@ -30,6 +31,7 @@ void fake_repository_free(struct fake_repository *fake_repository);
 /* All are initially zero. */
 struct fake_repository_traits {
     uint64_t age_s;       /* of its oldest objects (aged_listing.h) */
+    bool has_markers;     /* those have been removed, and the bucket is versioned */
     uint32_t request_us;  /* the latency for hosts; a page of a listing takes five times as long */
     size_t bundle_fanout; /* as in daemon_options */
     bool members_may_remove;

@@ -120,6 +120,7 @@ struct sim_host {
     bool cannot_list_log;              /* the rest of the repository works for it */
     uint32_t promotion_sent;           /* like the next, as a standby */
     uint32_t record_sent;              /* the number of the last timeline record that it has put */
+    bool is_throttled;                 /* the repository delays or rejects many of its calls */
     bool is_read_only;                 /* the repository denies its puts */
     bool has_late_puts;                /* its puts time out, and may take effect later */
     enum exit_code expected_exit_code; /* expected by a scenario; suppresses the restart */

@@ -81,6 +81,7 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_backup_drill_command,
     &ctl_backup_test_repository_command,
     &ctl_backup_restore_point_command,
+    &ctl_backup_unmark_command,
     &ctl_backup_prune_command,
     &ctl_backup_rotate_keys_command,
     &ctl_snapshot_save_command,

@@ -8,6 +8,7 @@
 #include "backup/restore/directory.h"
 #include "backup/restore/fallback.h"
 #include "backup/restore/prune.h"
+#include "base/number.h"
 #include "rpc/loop/loop.h"
 #include "server/daemon/staged_restore.h"
 #include "state/members/membership_change.h"
@@ -254,9 +255,10 @@ void archive_prune(struct world *w, uint64_t window_ms)
                                          .worker_pool = pool,
                                          .rules.window_ms = window_ms,
                                          .now_ms = io->ops->wall_ms(io),
-                                         .is_forced = true };
+                                         .is_forced = window_ms < w->window_ms };
     ok = ok && prune_run(&prune, &result, &s.error);
     source_close(&s);
+    w->window_ms = max_u64(w->window_ms, window_ms);
     w->oracle.is_pruned |= result.bases_removed > 0;
     sim_trace_line(w->sim, "prune: %zu files removed%s%s", result.objects_removed, ok ? "" : ": ",
                    ok ? "" : s.error.message);

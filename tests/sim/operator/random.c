@@ -344,6 +344,22 @@ static void fault(struct action *a)
             world_fault_set(h, kind);
 }
 
+/* The store itself throttles or is down, for all its clients and for a few seconds. Half of the
+ * time, the next actions begin meanwhile. */
+static void store_trouble(struct action *a)
+{
+    enum world_fault kind = one_in(a, 3) ? WORLD_CUT_OFF : WORLD_THROTTLED;
+    WORLD_EACH (h, a->world)
+        if (h->fault == WORLD_HEALTHY)
+            world_fault_set(h, kind);
+    if (one_in(a, 2))
+        return;
+    world_advance(a->world, below(a, 3 * OUTAGE_MS));
+    WORLD_EACH (h, a->world)
+        if (h->fault == kind)
+            world_fault_set(h, WORLD_HEALTHY);
+}
+
 static void partition(struct action *a)
 {
     struct world_host *target = likely_host(a, is_member);
@@ -421,6 +437,7 @@ static const struct {
     { "prune", prune, 3 },
     { "test restore", drill, 3 },
     { "repository fault or pause", fault, 11 },
+    { "the store throttles or is down", store_trouble, 6 },
     { "partition", partition, 3 },
     { "base backups fail", stall_bases, 6 },
     { "heal", heal, 9 },

@@ -327,15 +327,16 @@ void world_force_without_archive(struct world_host *h, struct world_flags flags)
 
 void world_fault_set(struct world_host *h, enum world_fault fault)
 {
-    static const char *const names[WORLD_FAULT_COUNT] = { "none",      "cut off",   "slow",  "hung",
-                                                          "late puts", "read-only", "paused" };
+    static const char *const names[WORLD_FAULT_COUNT] = { "none",      "cut off", "slow",
+                                                          "throttled", "hung",    "late puts",
+                                                          "read-only", "paused" };
     struct sim_host *host = h->host;
     if (fault == h->fault || host->sim->has_failed)
         return;
     sim_trace_line(host->sim, "fault of %s: %s", host->name, names[fault]);
     if (h->fault == WORLD_PAUSED)
         h->resumed_us = host->sim->now_us;
-    if (h->fault == WORLD_SLOW)
+    if (h->fault == WORLD_SLOW || h->fault == WORLD_THROTTLED)
         h->delayed_us = host->sim->now_us + FAKE_REPOSITORY_DELAY_US_MAX;
     h->healthy_us = fault != WORLD_HEALTHY ? UINT64_MAX : max_u64(host->sim->now_us, h->delayed_us);
     h->fault = fault;
@@ -344,6 +345,7 @@ void world_fault_set(struct world_host *h, enum world_fault fault)
     host->is_repository_hung = fault == WORLD_HUNG;
     host->repository_call_us = fault == WORLD_SLOW ? SLOW_CALL_US : 0;
     host->lookup_ms = fault == WORLD_SLOW ? h->world->shape.lookup_ms : 0;
+    host->is_throttled = fault == WORLD_THROTTLED;
     host->has_late_puts = fault == WORLD_LATE_PUTS;
     host->is_read_only = fault == WORLD_READ_ONLY;
     fake_repository_land_late_puts(host->sim->fake_repository);

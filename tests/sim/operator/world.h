@@ -49,6 +49,7 @@ enum world_fault {
     WORLD_HEALTHY,
     WORLD_CUT_OFF,
     WORLD_SLOW,
+    WORLD_THROTTLED,
     WORLD_HUNG,
     WORLD_LATE_PUTS, /* puts time out, and take effect when the fault ends */
     WORLD_READ_ONLY, /* its credentials allow no puts */
@@ -93,6 +94,7 @@ struct world {
     uint32_t heads[WORLD_SITES];       /* the newest write that each site's clients know */
     uint64_t unfenced_us[WORLD_SITES]; /* like promoted_us, for `unfence` and `standby switch` */
     uint32_t hidden_from_operator;     /* bit mask of the hosts that commands cannot reach */
+    uint64_t window_ms;                /* the longest that `backup prune` has been given */
     bool is_writing;
     struct restorable restorable;
     struct tally tally;

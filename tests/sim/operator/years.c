@@ -99,6 +99,7 @@ static void test_five_years(struct scenario_run *s)
 {
     struct fake_repository_traits traits = old_repository;
     traits.requests_max = REQUESTS_MAX;
+    traits.has_markers = s->sim->options.seed % 2 == 1;
     fake_repository_traits_set(s->sim->fake_repository, traits);
     struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
     uint32_t primary = 0;

@@ -12,6 +12,7 @@
 #include "backup/format/heartbeat.h"
 #include "backup/format/tail.h"
 #include "backup/format/timeline_set.h"
+#include "backup/restore/prune_ended.h"
 #include "base/buffer.h"
 #include "base/number.h"
 #include "state/members/epoch.h"
@@ -470,6 +471,16 @@ static uint64_t inherited_index(const struct timeline_set *set,
     return kept_index(set, parent);
 }
 
+/* Pruning removes a timeline only if its epoch ended there, with a switchover. */
+static bool has_expired(const struct lost *l, const struct timeline_record *timeline)
+{
+    for (const struct timeline_record *t = l->set.items; t < l->set.items + l->set.count; t++)
+        if (timeline_has_same_epoch(t, timeline) &&
+            prune_ended_has_expired(l->source.repository, &t->id))
+            return true;
+    return false;
+}
+
 static void epoch_print(struct lost *l, const struct timeline_record *timeline)
 {
     const struct timeline_set *set = &l->set;
@@ -477,6 +488,8 @@ static void epoch_print(struct lost *l, const struct timeline_record *timeline)
     struct replay *replay = NULL;
     if (fork.successor && fork.successor->reason == EPOCH_UNFENCE)
         return; /* the same cluster continued its log */
+    if (has_expired(l, timeline))
+        return;
     l->epoch = (struct epoch){
         .cause = fork.successor ? epoch_reason_name(fork.successor->reason) : "abandoned",
         .listed = fork.pos,

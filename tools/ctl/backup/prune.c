@@ -3,6 +3,7 @@
 
 #include <sys/time.h>
 
+#include "backup/restore/prune_ended.h"
 #include "base/number.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
@@ -18,6 +19,9 @@ static const struct flag months_flag =
 static const struct flag force_flag =
     FLAG("force", FLAG_BOOL, "false",
          "allow a policy that keeps less, and ignore the repository's clock");
+static const struct flag expire_timelines_flag =
+    FLAG("expire-timelines", FLAG_BOOL, "false",
+         "also prune the timelines that a switchover ended; recorded, and on in a new archive");
 static const struct flag if_permitted_flag =
     FLAG("if-permitted", FLAG_BOOL, "false",
          "succeed without pruning if --keys cannot decrypt or deletion is denied");
@@ -58,8 +62,49 @@ static const char *obstacle_find(const struct source *s)
                : NULL;
 }
 
+/* A fenced cluster accepts no writes. A timeline record that it has not adopted may have lifted
+ * the fence, though. */
+static bool is_fenced(const struct replay *replay, const struct timeline_record *timeline)
+{
+    const struct succession *succession = replay_succession(replay);
+    return succession->fence.index != 0 && succession->lineage.timeline >= timeline->number;
+}
+
+static enum ending ending_find(void *owner, const struct timeline_record *timeline,
+                               uint64_t fork_index, struct error *why)
+{
+    struct source *s = owner;
+    const struct recovery_target fork = { .kind = RECOVERY_TARGET_ENTRY, .index = fork_index };
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    struct catalog_horizon horizon = CATALOG_NEWEST;
+    struct plan plan;
+    struct replay *replay;
+    struct ctl_error error;
+    horizon.index = fork_index;
+    catalog_done(&s->catalog);
+    if (!catalog_open_timeline(&s->catalog, s->repository, &timeline->id,
+                               catalog_window_from(UINT64_MAX), &s->error) ||
+        !catalog_extend(&s->catalog, horizon) || !plan_make(&s->catalog, &fork, &plan, &s->error)) {
+        *why = s->error;
+        return ENDING_UNKNOWN;
+    }
+    if (!source_replay(s, &plan, nullptr, nullptr, &replay, &error))
+        return FAIL(why, ENDING_UNKNOWN, "it cannot be replayed: %s", error.cause.message);
+    int64_t revision = replay_state(replay)->revision;
+    bool is_switchover =
+        is_fenced(replay, timeline) && replay_succession(replay)->fence.is_switchover;
+    bool ok =
+        !is_switchover || source_replay_continue(s, replay, &latest, nullptr, nullptr, &error);
+    is_switchover &= is_fenced(replay, timeline) && replay_state(replay)->revision == revision;
+    replay_close(replay);
+    if (!ok)
+        return FAIL(why, ENDING_UNKNOWN, "it cannot be replayed: %s", error.cause.message);
+    return is_switchover ? ENDING_SWITCHOVER : ENDING_OTHER;
+}
+
 static bool prune(struct source *s, const struct retention_rules *rules,
-                  struct prune_result *ret_result, struct ctl_error *ret_error)
+                  struct prune_result *ret_result, struct prune_ended_result *ret_ended,
+                  struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &s->ctl->args;
     struct timeval now;
@@ -80,9 +125,23 @@ static bool prune(struct source *s, const struct retention_rules *rules,
         .owner = &s->progress,
         .is_forced = ctl_flag_bool(&s->ctl->args, &force_flag),
     };
-    bool ok = prune_run(&options, ret_result, &s->error);
+    const struct prune_ended_options ended = {
+        .current = &options,
+        .expiry = !ctl_flag_is_given(args, &expire_timelines_flag) ? EXPIRY_AS_RECORDED
+                  : ctl_flag_bool(args, &expire_timelines_flag)    ? EXPIRY_ON
+                                                                   : EXPIRY_OFF,
+        .ending_find = ending_find,
+        .owner = s,
+    };
+    bool is_chosen = s->catalog.is_chosen;
+    if (is_chosen && ended.expiry != EXPIRY_AS_RECORDED)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--expire-timelines applies to the whole archive: omit --timeline");
+    struct error error;
+    bool ok = prune_run(&options, ret_result, &error) &&
+              (is_chosen || prune_ended_run(&ended, ret_result, ret_ended, &error));
     ctl_progress_end(&s->progress);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
 static void result_print(struct output *o, const struct prune_result *result)
@@ -117,22 +176,42 @@ static void result_print(struct output *o, const struct prune_result *result)
                 time_spec_format(result->since_ms, since));
 }
 
+static void ended_print(struct output *o, const struct prune_ended_result *ended)
+{
+    output_uint(o, "timelines_pruned", ended->timelines_pruned);
+    output_uint(o, "timelines_exempt", ended->timelines_waiting);
+    if (ended->timelines_pruned > 0)
+        output_line(o, "Earlier   that includes files of %zu timelines that a switchover ended\n",
+                    ended->timelines_pruned);
+    if (ended->timelines_waiting > 0)
+        output_line(
+            o,
+            "Earlier   %zu timelines that a promotion ended are kept; to apply the policy to\n"
+            "          those of switchovers, add --expire-timelines once\n",
+            ended->timelines_waiting);
+    if (error_is_set(&ended->skipped))
+        fprintf(o->ctl->errors, "Warning: earlier history is kept: %s\n", ended->skipped.message);
+}
+
 static enum ctl_exit backup_prune_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
     struct retention_rules rules;
     struct prune_result result = { .is_held = false };
+    struct prune_ended_result ended = {};
     struct output o = output_begin(ctl);
     bool ok = rules_read(ctl, &rules, &error) && source_open(&s, ctl, &error);
     const char *obstacle = ok ? obstacle_find(&s) : NULL;
-    ok = ok && (obstacle != NULL || prune(&s, &rules, &result, &error));
+    ok = ok && (obstacle != NULL || prune(&s, &rules, &result, &ended, &error));
     if (ok)
         output_bool(&o, "is_skipped", obstacle != NULL);
-    if (obstacle != NULL)
+    if (obstacle != NULL) {
         output_line(&o, "Skipped   %s: prune from another machine\n", obstacle);
-    else if (ok)
+    } else if (ok) {
         result_print(&o, &result);
+        ended_print(&o, &ended);
+    }
     source_close(&s);
     return output_end(&o, ok ? NULL : &error);
 }
@@ -145,11 +224,13 @@ const struct ctl_command ctl_backup_prune_command = {
         "Keeps everything needed for point-in-time recovery within --window, the last base\n"
         "backup of each of the most recent --days, --weeks and --months, all restore points,\n"
         "and always the newest base backup. The policy is recorded in the repository, and a\n"
-        "run that omits one of these flags keeps at least what was recorded for it.",
+        "run that omits one of these flags keeps at least what was recorded for it.\n"
+        "Timelines that a switchover ended expire too. All other earlier ones are kept.",
     .examples =
         "holdfastctl backup prune --repository s3://bucket/prefix --keys recovery.key --dry-run",
     .has_json = true,
     .run = backup_prune_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag, &days_flag, &weeks_flag,
-                               &months_flag, &dry_run_flag, &force_flag, &if_permitted_flag),
+    .flags =
+        CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag, &days_flag, &weeks_flag, &months_flag,
+                          &dry_run_flag, &force_flag, &expire_timelines_flag, &if_permitted_flag),
 };

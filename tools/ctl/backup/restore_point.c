@@ -1,5 +1,5 @@
 /* backup mark: creates a restore point, which is exempt from pruning, and optionally backs up other
- * services under the same name. */
+ * services under the same name. backup unmark deletes one. */
 #include "backup/format/restore_point.h"
 
 #include <inttypes.h>
@@ -43,16 +43,15 @@ static bool position_fetch(const struct source *s, struct restore_point *restore
     return ok;
 }
 
-static bool name_parse(const struct ctl *ctl, struct restore_point *ret_restore_point,
-                       struct ctl_error *ret_error)
+static bool name_parse(const struct ctl *ctl, const char *verb,
+                       struct restore_point *ret_restore_point, struct ctl_error *ret_error)
 {
     const char *name = ctl->args.argument_count == 1 ? ctl_argument(ctl, 0) : "";
-    *ret_restore_point =
-        (struct restore_point){ .revision = ctl_flag_int(&ctl->args, &target_revision_flag) };
+    *ret_restore_point = (struct restore_point){};
     if (name[0] == '\0' || strchr(name, '/') != NULL ||
         strlen(name) >= sizeof ret_restore_point->name)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "backup mark needs a name of up to %zu letters, digits and -_.",
+                        "backup %s needs a name of up to %zu letters, digits and -_.", verb,
                         sizeof ret_restore_point->name - 1);
     memcpy(ret_restore_point->name, name, strlen(name) + 1);
     return true;
@@ -92,6 +91,7 @@ static bool position_choose(const struct source *s, struct restore_point *restor
     if (gettimeofday(&now, NULL) != 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the system clock");
     restore_point->created_ms = (uint64_t)now.tv_sec * 1000;
+    restore_point->revision = ctl_flag_int(&s->ctl->args, &target_revision_flag);
     return restore_point->revision > 0 || position_fetch(s, restore_point, ret_origin, ret_error);
 }
 
@@ -176,7 +176,7 @@ static enum ctl_exit backup_restore_point_run(struct ctl *ctl)
     struct source s = { 0 };
     struct restore_point created;
     struct lineage origin = { 0 };
-    bool ok = name_parse(ctl, &created, &error) && source_open(&s, ctl, &error) &&
+    bool ok = name_parse(ctl, "mark", &created, &error) && source_open(&s, ctl, &error) &&
               services_back_up(&s, &created, &error) &&
               position_choose(&s, &created, &origin, &error) &&
               archive_await(&s, &created, &origin, &error) && record_write(&s, &created, &error);
@@ -205,4 +205,54 @@ const struct ctl_command ctl_backup_restore_point_command = {
     .run = backup_restore_point_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &target_revision_flag, &backup_services_flag,
                                &archive_timeout_flag),
+};
+
+/* ---- backup unmark ---- */
+
+/* Without --timeline, finds the one that `restore --mark` would look at first. */
+static bool timeline_find(const struct source *s, const char *name, struct timeline_id *ret_id,
+                          struct ctl_error *ret_error)
+{
+    struct error error;
+    *ret_id = s->catalog.timeline.id;
+    enum fetch_err err =
+        restore_point_locate(s->repository, ret_id, name, !s->catalog.is_chosen, &error);
+    if (err == FETCH_ABSENT)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "there is no restore point %s; `holdfastctl backup status` lists them",
+                        name);
+    return err == FETCH_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
+}
+
+static enum ctl_exit backup_unmark_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct source s = {};
+    struct restore_point point;
+    struct timeline_id id;
+    bool ok = name_parse(ctl, "unmark", &point, &error) && source_open(&s, ctl, &error) &&
+              timeline_find(&s, point.name, &id, &error);
+    if (ok &&
+        repository_remove(s.repository, path_restore_point(&id, point.name).text) != REPOSITORY_OK)
+        ok = ctl_fail(&error, CTL_EXIT_ERROR, "%s", repository_error(s.repository));
+    if (ok) {
+        fprintf(ctl->out, "Deleted a restore point of timeline %s: %s\n", id.name, point.name);
+        output_text(ctl->result, "name", point.name);
+        output_text(ctl->result, "timeline", id.name);
+    }
+    source_close(&s);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
+
+const struct ctl_command ctl_backup_unmark_command = {
+    .name = "backup unmark",
+    .arguments = "<name> --repository <URL>",
+    .summary = "Deletes a restore point",
+    .details = "Needs the right to delete files. The next `backup prune` removes the base backup\n"
+               "and the log that were kept only for this restore point.",
+    .examples = "holdfastctl backup unmark before-upgrade --repository s3://bucket/prefix --keys "
+                "recovery.key",
+    .is_action = true,
+    .run = backup_unmark_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
 };

@@ -133,11 +133,12 @@ static bool verification_print(const struct source *s, struct output *o,
     uint64_t verified_ms, drilled_ms, restore_ms = 0;
     char time[TIME_SPEC_TEXT_BYTES];
     const struct timeline_id *timeline = &s->catalog.timeline.id;
-    if (verification_find(s->repository, timeline, &verified_ms) != REPOSITORY_OK ||
-        verification_find_drill(s->repository, timeline, &drilled_ms) != REPOSITORY_OK ||
-        (drilled_ms > 0 &&
-         verification_read(s->repository, timeline, drilled_ms, &restore_ms) != REPOSITORY_OK &&
-         !repository_was_cold(s->repository)))
+    enum repository_err err = verification_find(s->repository, timeline, &verified_ms);
+    if (err == REPOSITORY_OK)
+        err = verification_find_drill(s->repository, timeline, &drilled_ms);
+    if (err == REPOSITORY_OK && drilled_ms > 0)
+        err = verification_read(s->repository, timeline, drilled_ms, &restore_ms);
+    if (err != REPOSITORY_OK && err != REPOSITORY_E_COLD)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
     output_time(o, "last_verification", verified_ms);
     output_time(o, "last_drill", drilled_ms);

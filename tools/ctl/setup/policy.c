@@ -17,8 +17,9 @@ static const char prunable[] = IN("base") "," IN("log") "," IN("bundles") "," IN
     "heartbeats") "," IN("verifications") "," IN(META_PRUNED) "," IN(META_SCRUBBED) "," PROBES;
 
 /* What the operator's commands write. */
-static const char records[] = IN("verifications") "," IN("damage") "," IN("restore-points") "," IN(
-    META_WINDOW) "," IN(META_PRUNED) "," IN(META_SCRUBBED) "," PROBES;
+static const char records[] =
+    IN("verifications") "," IN("damage") "," IN("restore-points") "," IN(META_WINDOW) "," IN(
+        META_ENDED) "," IN(META_EXPIRY) "," IN(META_PRUNED) "," IN(META_SCRUBBED) "," PROBES;
 
 /* The directories of an archive (backup/format/object_path.h). `?` matches one character. */
 #define FOUR     "????"

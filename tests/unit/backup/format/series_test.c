@@ -67,10 +67,72 @@ Test(series, any_part_of_a_long_series_is_listed_in_a_few_pages)
             top = 150000000 * step;
             pages = 0;
             struct reader reader = { ceilings[i], min_u64(top, ceilings[i]) / step * step, 3000 };
-            cr_assert_eq(series_list(&r, "d/", &reader.ceiling, on_name, &reader), REPOSITORY_OK);
+            cr_assert_eq(series_list(&r, "d/", (struct series_query){ .ceiling = &reader.ceiling },
+                                     on_name, &reader),
+                         REPOSITORY_OK);
             cr_assert(reader.left == 0 || reader.next == 0);
             cr_assert_leq(pages, step == 1 ? 12 : 90);
         }
+    }
+}
+
+/* A versioned bucket in which only the newest `live` numbers have not been removed. It looks for
+ * one name more than a page holds. */
+static uint64_t live, markers, markers_max;
+
+static enum repository_err versioned_list(struct repository *r, const char *prefix, const char *,
+                                          repository_visit_fn *visit, void *owner)
+{
+    uint64_t low = max_u64(prefix_complete(prefix, '9'), 1),
+             n = min_u64(top, prefix_complete(prefix, '0'));
+    for (size_t page = 0;; page++) {
+        uint64_t names = repository_page_names(r, page), oldest = max_u64(low, top - live + 1);
+        bool is_last = n < oldest + names;
+        uint64_t passed = is_last && n >= low ? min_u64(n + 1, oldest) - low : 0;
+        pages++;
+        markers += passed;
+        markers_max = max_u64(markers_max, passed);
+        for (; names > 0 && n >= oldest; names--, n--) {
+            char name[64];
+            snprintf(name, sizeof name, "d/%sx", series_key(n).text);
+            if (!visit(owner, &(struct repository_entry){ .name = name }))
+                return REPOSITORY_OK;
+        }
+        if (is_last)
+            return REPOSITORY_OK;
+    }
+}
+
+Test(series, a_reader_of_the_newest_names_passes_few_delete_markers)
+{
+    struct repository r = { .kind = &(struct repository_kind){ .list = versioned_list } };
+    step = 1;
+    for (top = 31000000 - 50; top < 31000000 + 1200; top += 7) {
+        live = 100;
+        pages = markers = 0;
+        struct reader reader = { UINT64_MAX, top, 90 };
+        const struct series_query query = { &reader.ceiling, .reach = top - 80 };
+        cr_assert_eq(series_list(&r, "d/", query, on_name, &reader), REPOSITORY_OK);
+        cr_assert_eq(reader.left, 0);
+        cr_assert_leq(pages, 3);
+        cr_assert_leq(markers, 10000);
+    }
+}
+
+Test(series, a_sweep_passes_a_few_hours_of_delete_markers_at_a_time)
+{
+    constexpr uint64_t DAY_S = 24 * 3600;
+    struct repository r = { .kind = &(struct repository_kind){ .list = versioned_list } };
+    step = 1, top = 400 * DAY_S, live = 1200;
+    for (uint64_t days = 1; days <= 365; days += 91) {
+        pages = markers = markers_max = 0;
+        struct reader reader = { UINT64_MAX, top - 16, 1400 };
+        const struct series_span span = { top - days * DAY_S, top - 16, days * DAY_S * 1000 };
+        cr_assert_eq(series_sweep(&r, "d/", span, on_name, &reader), REPOSITORY_OK);
+        cr_assert_eq(reader.next, top - live);
+        cr_assert_leq(markers_max, 10000);
+        cr_assert_leq(markers, days * DAY_S + 10000);
+        cr_assert_leq(pages, 12 * days);
     }
 }
 

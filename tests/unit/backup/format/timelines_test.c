@@ -144,7 +144,7 @@ Test(timelines, a_timeline_without_a_base_backup_inherits_one)
     catalog_done(&c);
 }
 
-Test(timelines, only_the_newest_heartbeat_is_kept)
+Test(timelines, only_the_newest_heartbeats_are_kept)
 {
     struct heartbeat found, own = { .timeout_ms = 7, .is_lease = true }, next_leader = { 0 };
     for (int i = 0; i < 3; i++)
@@ -152,9 +152,15 @@ Test(timelines, only_the_newest_heartbeat_is_kept)
     cr_assert(heartbeat_find(rig.repository, &second, &found, &error));
     cr_assert(found.number == 3 && found.timeout_ms == 7 && found.is_lease);
     cr_assert(heartbeat_put(rig.repository, &second, &next_leader, &error));
-    cr_assert(heartbeats_prune(rig.repository, &second, &error));
-    cr_assert_str_eq(archive_rig_names(&rig, "heartbeats"), "4 ");
-    plant(path_numbered(&second, "heartbeats", 5), slice_of_text("junk"));
+    cr_assert_eq(next_leader.number, 4);
+    plant(path_numbered(&second, "heartbeats", 19), slice_of_text("junk"));
+    uint64_t floor = 2; /* an earlier run claims to have removed the first */
+    cr_assert(heartbeats_prune(rig.repository, &second, 0, &floor, &error));
+    cr_assert_str_eq(archive_rig_names(&rig, "heartbeats"), "1 4 19 ");
+    cr_assert_eq(floor, 4);
+    floor = 20; /* cannot be true */
+    cr_assert(heartbeats_prune(rig.repository, &second, 0, &floor, &error));
+    cr_assert_str_eq(archive_rig_names(&rig, "heartbeats"), "4 19 ");
     cr_assert_not(heartbeat_find(rig.repository, &second, &found, &error));
 }
 

@@ -145,6 +145,46 @@ Test(merge, two_levels_leave_one_copy_of_the_older_log)
     current_log_expect("at the end");
 }
 
+/* ---- a repository that lists some segments as large ---- */
+
+static uint64_t large_period;
+
+struct inflation {
+    repository_visit_fn *visit;
+    void *owner;
+};
+
+static bool on_inflated(void *owner, const struct repository_entry *entry)
+{
+    const struct inflation *inflation = owner;
+    struct repository_entry inflated = *entry;
+    uint64_t index;
+    if (path_parse_segment(entry->name, &index) && index / ENTRIES % large_period == 0)
+        inflated.bytes = 70000;
+    return inflation->visit(inflation->owner, &inflated);
+}
+
+static enum repository_err inflated_list(struct repository *r, const char *prefix,
+                                         const char *after, repository_visit_fn *visit, void *owner)
+{
+    return repository_file_kind.list(r, prefix, after, on_inflated,
+                                     &(struct inflation){ visit, owner });
+}
+
+Test(merge, a_large_segment_among_small_ones_does_not_split_a_bundle)
+{
+    faulty = repository_file_kind;
+    faulty.list = inflated_list;
+    rig.repository->kind = &faulty;
+    large_period = 1;
+    cr_assert(merge(2));
+    cr_assert_str_empty(archive_rig_names(&rig, "bundles"), "each is worth a request");
+    large_period = 3;
+    cr_assert(merge(2));
+    cr_assert_str_eq(archive_rig_names(&rig, "bundles"),
+                     "1-00000000000000000046.tar 47-00000000000000000058.tar ");
+}
+
 Test(merge, segments_that_the_leader_still_checks_are_kept)
 {
     struct error error;

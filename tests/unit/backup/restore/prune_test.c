@@ -146,6 +146,30 @@ Test(prune, removes_the_leftovers_of_abandoned_uploads)
     expect("base", BASES "94/manifest 96/rows-1-000000 "); /* the last may still be uploading */
 }
 
+static void restore_point_remove(const char *name)
+{
+    cr_assert_eq(repository_remove(rig.repository, path_restore_point(&rig.timeline, name).text),
+                 REPOSITORY_OK);
+}
+
+Test(prune, returns_to_old_log_only_when_a_restore_point_is_deleted)
+{
+    const struct restore_point point = { .name = "deploy", .revision = 25, .index = 25 };
+    struct error error;
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &point, &error), FETCH_OK);
+    prune(DAY_MS, 99 * DAY_MS, false);
+    cr_assert_eq(repository_put(rig.repository, path_segment(&rig.timeline, 5).text,
+                                REPOSITORY_IF_ABSENT, slice_of_text("not looked at")),
+                 REPOSITORY_OK);
+    archive_rig_base(&rig, 6 * DAY_MS);
+    archive_rig_log(&rig, 10, 6 * DAY_MS + 2000);
+    prune(DAY_MS, 99 * DAY_MS, false);
+    expect("log", "5.seg 22.seg 82.seg 92.seg 102.seg ");
+    restore_point_remove("deploy");
+    prune(DAY_MS, 99 * DAY_MS, false);
+    expect("log", "82.seg 92.seg 102.seg ");
+}
+
 Test(prune, keeps_the_last_verification)
 {
     prune(99 * DAY_MS, 99 * DAY_MS, false);
@@ -542,6 +566,20 @@ Test(prune, notices_a_restore_point_or_a_policy_that_arrives_during_the_run)
         cr_assert(strstr(attempt(options), "changed meanwhile"));
         expect("base", BASES);
     }
+}
+
+static void on_verified_replace(void *, const char *, uint64_t, uint64_t)
+{
+    restore_point_remove("early");
+    restore_point_add("late", 25);
+}
+
+Test(prune, notices_a_restore_point_that_replaces_another_during_the_run)
+{
+    restore_point_add("early", 95);
+    cr_assert(strstr(attempt((struct prune_options){ .progress = on_verified_replace }),
+                     "changed meanwhile"));
+    expect("base", BASES);
 }
 
 /* Runs a whole second pruner between two steps of the first. */

@@ -77,7 +77,7 @@ Test(archive_cursor, follows_the_log_across_the_fork)
         { "the end", { NEW_TERM, 40 }, ARCHIVE_CURSOR_OK, &new, 41, UINT64_MAX },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct archive_cursor history;
+        struct archive_cursor history = {};
         cr_assert_eq(find(rows[i].at, &history), rows[i].err, "%s", rows[i].rule);
         if (rows[i].err != ARCHIVE_CURSOR_OK)
             continue;
@@ -90,7 +90,7 @@ Test(archive_cursor, follows_the_log_across_the_fork)
 /* This saves a returning member from rereading the log that it already has. */
 Test(archive_cursor, reports_the_fork_point)
 {
-    struct archive_cursor history;
+    struct archive_cursor history = {};
     cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), ARCHIVE_CURSOR_OK);
     cr_assert_eq(history.matches[0].index, FORK);
     cr_assert_eq(history.matches[0].term, 1);
@@ -101,7 +101,7 @@ Test(archive_cursor, reports_the_fork_point)
 
 Test(archive_cursor, reports_a_log_that_was_pruned)
 {
-    struct archive_cursor history;
+    struct archive_cursor history = {};
     cr_assert_eq(repository_remove(rig.repository, path_segment(&old, 1).text), REPOSITORY_OK);
     cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), ARCHIVE_CURSOR_GONE);
     cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), ARCHIVE_CURSOR_OK);
@@ -113,7 +113,7 @@ Test(archive_cursor, the_log_of_a_timeline_with_an_unusable_record_is_gone)
     cr_assert_eq(repository_put(rig.repository, path_timeline_object(&old).text, REPOSITORY_REPLACE,
                                 slice_of_text("junk")),
                  REPOSITORY_OK);
-    struct archive_cursor cursor;
+    struct archive_cursor cursor = {};
     cr_assert_eq(find((struct raft_pos){ 1, 5 }, &cursor), ARCHIVE_CURSOR_GONE);
     cr_assert(cursor.match_count == 1 && cursor.matches[0].index == FORK);
     cr_assert_eq(find((struct raft_pos){ 1, FORK }, &cursor), ARCHIVE_CURSOR_OK);
@@ -121,7 +121,7 @@ Test(archive_cursor, the_log_of_a_timeline_with_an_unusable_record_is_gone)
 
 Test(archive_cursor, reports_a_timeline_that_ends_before_the_fork)
 {
-    struct archive_cursor history;
+    struct archive_cursor history = {};
     for (uint64_t first = 11; first <= 21; first += 10)
         cr_assert_eq(repository_remove(rig.repository, path_segment(&old, first).text),
                      REPOSITORY_OK);
@@ -135,7 +135,7 @@ Test(archive_cursor, reports_a_timeline_that_ends_before_the_fork)
 
 Test(archive_cursor, reports_a_base_backup_beyond_the_end_of_the_log)
 {
-    struct archive_cursor history;
+    struct archive_cursor history = {};
     rig.timeline = new;
     rig.index = FORK + 30;
     archive_rig_base(&rig, 2000000);
@@ -147,7 +147,7 @@ Test(archive_cursor, reports_a_base_backup_beyond_the_end_of_the_log)
 
 static bool matches(struct raft_pos at, enum cursor_err err, struct raft_pos pos)
 {
-    struct archive_cursor cursor;
+    struct archive_cursor cursor = {};
     cr_assert_eq(find(at, &cursor), err);
     for (uint32_t i = 0; i < cursor.match_count; i++)
         if (cursor.matches[i].index == pos.index && cursor.matches[i].term == pos.term)
@@ -185,7 +185,7 @@ Test(archive_cursor, a_base_backup_beyond_the_fork_is_no_match_point)
 /* The sibling's terms are lower, so only the epoch shows that the standby is not on its path. */
 Test(archive_cursor, a_superseded_epoch_has_diverged_wherever_its_successor_forks)
 {
-    struct archive_cursor cursor;
+    struct archive_cursor cursor = {};
     rig.timeline = old;
     archive_rig_fork(&rig,
                      (struct timeline_record){ .parent_index = 30, .parent_term = 1, .epoch = 7 });
@@ -197,7 +197,7 @@ Test(archive_cursor, a_superseded_epoch_has_diverged_wherever_its_successor_fork
 Test(archive_cursor, refuses_another_history_and_an_earlier_epoch)
 {
     static const struct lineage own[] = { { 99, 0, 1, 0 }, { ARCHIVE_RIG_HISTORY, 5, 3, 0 } };
-    struct archive_cursor cursor;
+    struct archive_cursor cursor = {};
     struct error error;
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
         cr_assert_eq(archive_cursor_find(rig.repository, old.cluster_id, own[i],
@@ -207,7 +207,7 @@ Test(archive_cursor, refuses_another_history_and_an_earlier_epoch)
 
 static enum archive_cursor_end end_check(uint64_t index)
 {
-    struct archive_cursor history;
+    struct archive_cursor history = {};
     struct error error;
     if (find((struct raft_pos){ NEW_TERM, index }, &history) != ARCHIVE_CURSOR_OK)
         return ARCHIVE_CURSOR_END_UNKNOWN;
@@ -270,7 +270,7 @@ Test(archive_cursor, the_end_of_a_damaged_file_is_a_match_point_up_to_the_fork)
 
 Test(archive_cursor, an_error_does_not_prove_that_a_later_timeline_has_no_base_backup)
 {
-    struct archive_cursor history;
+    struct archive_cursor history = {};
     char link[1024];
     for (uint64_t first = 11; first <= 21; first += 10)
         cr_assert_eq(repository_remove(rig.repository, path_segment(&old, first).text),
@@ -284,7 +284,7 @@ Test(archive_cursor, an_epoch_that_awaits_its_record_is_no_rollback)
 {
     struct lineage own = { ARCHIVE_RIG_HISTORY, .epoch = 2, .timeline = 2, .unrecorded = 1 };
     const struct raft_pos at = { NEW_TERM, FORK + 1 };
-    struct archive_cursor cursor;
+    struct archive_cursor cursor = {};
     struct error error;
     cr_assert_eq(archive_cursor_find(rig.repository, old.cluster_id, own, at, &cursor, &error),
                  ARCHIVE_CURSOR_FAILED);
