@@ -25,7 +25,6 @@ struct repository {
     struct error error;
     bool had_outage;
     bool has_refused_removal;
-    bool was_cold;
     bool was_refused;
     size_t wanted_names;         /* by the running listing; see repository_page_names */
     uint64_t rewound_ms;         /* the time of a view; 0: this is none */

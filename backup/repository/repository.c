@@ -253,7 +253,6 @@ enum repository_err repository_get(struct repository *repository, const char *na
         do
             err = repository->kind->get(repository, name, offset, to, size, ret_got);
         while (patience_retries(&call, &err));
-    repository->was_cold = err == REPOSITORY_E_COLD;
     if (err != REPOSITORY_OK)
         return err;
     uint64_t rest = offset < ret_got->total ? ret_got->total - offset : 0;
@@ -316,11 +315,6 @@ void repository_may_send_set(struct repository *repository, const atomic_bool *m
 bool repository_put_was_refused(const struct repository *repository)
 {
     return repository->was_refused;
-}
-
-bool repository_was_cold(const struct repository *repository)
-{
-    return repository->was_cold;
 }
 
 enum repository_err repository_stored_ms(struct repository *repository, const char *name,

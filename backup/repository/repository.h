@@ -158,9 +158,6 @@ enum repository_err repository_get_whole(struct repository *repository, const ch
                                          size_t size_max, uint8_t **ret_bytes, size_t *ret_size)
     MUST_USE;
 
-/* Whether the last read through this handle failed with REPOSITORY_E_COLD. */
-bool repository_was_cold(const struct repository *repository);
-
 /* Gets the time at which an object was stored, by the store's own clock; 0: it does not say. */
 enum repository_err repository_stored_ms(struct repository *repository, const char *name,
                                          uint64_t *ret_wall_ms) MUST_USE;
