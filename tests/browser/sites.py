@@ -4,11 +4,15 @@ import base64
 import contextlib
 import json
 import os
+import re
+import select
 import ssl
+import subprocess
+import termios
 import urllib.request
 
 from harness.backup import issue_recovery_key
-from harness.cluster import BUILD, WAIT_S, Cluster, Node, run, wait_until
+from harness.cluster import BUILD, HOLDFASTCTL, LONG_TIMEOUTS, WAIT_S, Cluster, Node, run, wait_until
 from harness.fake_s3 import Bucket
 from harness.faults import FAST
 from harness.http1 import b64
@@ -23,6 +27,7 @@ class PlainSite(contextlib.ExitStack):
     def __init__(self, directory, authority, size, flags=()):
         super().__init__()
         self.home, self.authority, self.size, self.flags = directory, authority, size, flags
+        self.env = {"HOME": str(directory), "PATH": f"{BUILD}:{os.environ['PATH']}"}
         self.login = []
         self.token = None
 
@@ -48,16 +53,29 @@ class PlainSite(contextlib.ExitStack):
     def console(self, view="", node=None):
         return f"{(node or self.node).client_url}/console#/{view}"
 
-    def paste(self, command, stdin=b""):
-        """Runs a command in the operator's shell, and returns its output."""
-        return self.run(["bash", "-c", command], stdin=stdin).stdout.decode()
-
-    def run(self, command, **options):
-        return run(command, env={"HOME": str(self.home), "PATH": f"{BUILD}:{os.environ['PATH']}"}, **options)
+    def paste(self, command):
+        """Runs a command in the operator's terminal, responds to its prompts, and returns the output."""
+        ours, theirs = os.openpty()
+        output = b""
+        process = subprocess.Popen(["setsid", "--ctty", "bash", "-c", command], stdin=theirs, stdout=theirs,
+                                   stderr=theirs, env={**os.environ, **LONG_TIMEOUTS, **self.env})
+        os.close(theirs)
+        with open(ours, "r+b", 0) as terminal:
+            with contextlib.suppress(OSError):  # the command has closed the terminal
+                while select.select([terminal], [], [], WAIT_S)[0]:
+                    output += terminal.read(4096)
+                    if re.search(rb"(?i)password.*: \Z", output):
+                        wait_until(lambda: not termios.tcgetattr(ours)[3] & termios.ECHO)  # earlier input is discarded
+                        terminal.write(b"secret\n")
+                    elif output.endswith(b"[y/N] "):
+                        terminal.write(b"y\n")
+            status = process.wait(WAIT_S)
+        assert status == 0, f"{command}\n{output.decode()}"
+        return output.decode()
 
     def ctl(self, *words, **options):
-        command = ["holdfastctl", f"--endpoints={self.node.client_url}", *self.login, *words]
-        return self.run(command, **options).stdout.decode()
+        command = [HOLDFASTCTL, f"--endpoints={self.node.client_url}", *self.login, *words]
+        return run(command, env=self.env, **options).stdout.decode()
 
     def post(self, path, node=None, **request):
         headers = {"Authorization": self.token} if self.token else {}

@@ -130,12 +130,12 @@ def test_the_commands_for_users_work_with_any_name(new_site, page):
     for name, text in ("user", user), ("role", role), ("prefix", r"a b\xff/"):
         page.fill(f".fields [name={name}]", text)
     for purpose in "Add a user", "Change the password", "Add a role", "Allow a prefix", "Grant the role":
-        site.paste(command_for(page, purpose), stdin=3 * b"secret\n")
+        site.paste(command_for(page, purpose))
     page.click("button", "Reload")
     page.contains("main", f"{user}\t{role}")
     page.contains("main", r"read and write: prefix a b\xff/")
     for purpose in "Revoke the role", "Delete the user":
-        site.paste(command_for(page, purpose), stdin=b"secret\n")
+        site.paste(command_for(page, purpose))
     assert site.ctl("user", "list").split() == ["ann", "root"]
 
 
@@ -147,8 +147,8 @@ def test_the_commands_that_bring_keys_back_work(new_site, page):
     site.paste(page.find("#points code", "holdfastctl backup mark").text)
     page.fill("[name=prefix]", "it's/")
     assert "Latest restore point" in site.paste(page.find("code", "holdfastctl backup status").text)
-    site.paste(page.find("pre", "holdfastctl restore").text, stdin=b"y\n")
+    site.paste(page.find("pre", "holdfastctl restore").text)
     site.ctl("del", "it's/", "--prefix")
     page.click("#views a", "Changes")
-    site.paste(page.find("details[open] pre", "holdfastctl undo").text + " --yes")
+    site.paste(page.find("details[open] pre", "holdfastctl undo").text)
     assert site.get(b"it's/39")[0] == b"value"
