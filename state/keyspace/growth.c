@@ -53,10 +53,10 @@ static int64_t newest_scope_revision(const struct quotas *quotas)
 }
 
 /* Data that has stopped growing is not to blame, however much of it there is. */
-static bool is_growing(const struct weighted_key *newest_first, struct slice prefix)
+static bool is_growing(const struct weighted_key *newest, size_t count, struct slice prefix)
 {
-    for (size_t i = 0; i < GROWTH_SAMPLES_MIN; i++)
-        if (slice_has_prefix(newest_first[i].key, prefix))
+    for (size_t i = 0; i < count; i++)
+        if (slice_has_prefix(newest[i].key, prefix))
             return true;
     return false;
 }
@@ -69,12 +69,14 @@ static struct slice culprit_find(const struct weighted_key *newest_first, size_t
 {
     struct slice culprit = {};
     uint64_t bytes = 0;
+    size_t narrowest = 0;
     for (size_t n = 1; n <= count; n++) {
         bytes += newest_first[n - 1].weight;
         if (n < GROWTH_SAMPLES_MIN || (bytes < window_bytes && n < count))
             continue;
+        narrowest = narrowest > 0 ? narrowest : n;
         struct slice prefix = prefix_dominant(newest_first, n, true);
-        if (slice_has_prefix(prefix, culprit) && is_growing(newest_first, prefix))
+        if (slice_has_prefix(prefix, culprit) && is_growing(newest_first, narrowest, prefix))
             culprit = prefix;
         window_bytes = 2 * bytes;
     }

@@ -52,6 +52,7 @@ extern const struct scenario scenarios_of_members[];
 extern const struct scenario scenarios_of_moves[];
 extern const struct scenario scenarios_of_operators[];
 extern const struct scenario scenarios_of_placement[];
+extern const struct scenario scenarios_of_quotas[];
 extern const struct scenario scenarios_of_reads[];
 extern const struct scenario scenarios_of_redirects[];
 extern const struct scenario scenarios_of_regions[];
