@@ -86,6 +86,7 @@ struct handle {
     const char *reader; /* NULL: A1 does not apply */
     uint64_t job;       /* job_count at its last request */
     uint64_t requests;  /* in that job */
+    uint64_t throttled_ms; /* of pauses, until the store stops rejecting half of a tool's calls */
 };
 
 struct handle_put {
@@ -199,7 +200,9 @@ static bool fails(struct fake_repository *v, const struct sim_host *host, uint64
 
 static bool call_fails(struct repository *r, uint64_t in)
 {
-    return fails(fake_repository_of(r), ((const struct handle *)r)->host, in);
+    const struct handle *h = (const struct handle *)r;
+    return (h->throttled_ms > 0 && prng_below(&h->fake_repository->rng, 2) == 0) ||
+           fails(h->fake_repository, h->host, in);
 }
 
 static enum repository_err unavailable(struct repository *r)
@@ -541,6 +544,21 @@ static const struct repository_kind fake_repository_kind = {
     .list_versions = kind_list_versions,
     .remove = kind_remove,
 };
+
+static void kind_pause(struct repository *r, uint32_t ms)
+{
+    struct handle *h = (struct handle *)r;
+    h->throttled_ms -= min_u64(ms, h->throttled_ms);
+}
+
+void fake_repository_throttle(struct repository *r, uint64_t for_ms)
+{
+    static struct repository_kind patient_kind;
+    patient_kind = fake_repository_kind;
+    patient_kind.pause = kind_pause;
+    r->kind = &patient_kind;
+    ((struct handle *)r)->throttled_ms = for_ms;
+}
 
 static struct repository *handle_new(struct fake_repository *v, const struct sim_host *host)
 {

@@ -51,6 +51,10 @@ bool fake_repository_has_segment_removal(const struct fake_repository *fake_repo
 /* Holds a tool's handle to A1, like those of all hosts. `reader` (borrowed) is for messages. */
 void fake_repository_meter(struct repository *repository, const char *reader);
 
+/* Fails half of the calls of a tool's handle, some after they have taken effect, until it has
+ * paused for that long (patience.h). The pauses take no virtual time. */
+void fake_repository_throttle(struct repository *repository, uint64_t for_ms);
+
 /* For daemon_options: opens the repository on behalf of the current process. */
 enum repository_err fake_repository_open(struct repository **ret_repository, const char *url,
                                          struct error *error);

@@ -51,7 +51,8 @@ extern const struct ctl_command ctl_restore_command, ctl_undo_command, ctl_histo
     ctl_blame_command, ctl_standby_lost_command, ctl_diff_command, ctl_backup_drill_command,
     ctl_backup_test_repository_command, ctl_backup_init_command, ctl_backup_status_command,
     ctl_backup_verify_command, ctl_backup_check_command, ctl_backup_restore_point_command,
-    ctl_backup_unmark_command, ctl_backup_prune_command, ctl_backup_rotate_keys_command, ctl_backup_now_command;
+    ctl_backup_unmark_command, ctl_backup_prune_command, ctl_backup_rotate_keys_command,
+    ctl_backup_now_command;
 
 /* convert/: the data of 1.0.0-rc.1 */
 extern const struct ctl_command ctl_convert_command;

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "backup/format/timelines.h"
+#include "backup/repository/patience.h"
 #include "backup/restore/directory.h"
 #include "backup/restore/fallback.h"
 #include "backup/restore/prune.h"
@@ -17,13 +18,14 @@
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 
-enum { ARENA_BYTES = 1 << 20 };
+enum { ARENA_BYTES = 1 << 20, THROTTLED_MS = 20000 };
 
 struct source {
     struct world *world;
     struct error error;
     struct loop *loop;
     struct repository *repository;
+    struct patience patience;
     struct catalog catalog;
     bool is_metered;
     /* For a restore. */
@@ -35,12 +37,34 @@ struct source {
     struct oracle_state state;
 };
 
+static void on_wait(void *owner, const char *why, uint64_t)
+{
+    struct source *s = owner;
+    sim_trace_line(s->world->sim, "a command waits for the repository: %s", why);
+}
+
+/* A store that throttles any host throttles the operator's commands too. They must outlast it. */
+static void throttling_apply(struct source *s)
+{
+    WORLD_EACH (h, s->world) {
+        if (h->fault != WORLD_THROTTLED)
+            continue;
+        s->patience =
+            (struct patience){ .limit_ms = PATIENCE_DEFAULT_MS, .on_wait = on_wait, .owner = s };
+        patience_set(&s->repository, 1, &s->patience);
+        fake_repository_throttle(s->repository, THROTTLED_MS);
+        tally_add(&s->world->tally, "a restore or a prune was throttled");
+        return;
+    }
+}
+
 static bool source_open(struct source *s)
 {
     char cluster[17];
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->world->oracle.cluster_id);
     s->loop = fake_repository_loop_open();
     s->repository = fake_repository_operator_open(s->world->sim->fake_repository);
+    throttling_apply(s);
     if (s->is_metered)
         fake_repository_meter(s->repository, "a restore");
     return catalog_open(&s->catalog, s->repository, cluster, "", &s->error);
@@ -259,6 +283,8 @@ void archive_prune(struct world *w, uint64_t window_ms)
     ok = ok && prune_run(&prune, &result, &s.error);
     source_close(&s);
     w->window_ms = max_u64(w->window_ms, window_ms);
+    if (!ok && s.error.cause == CAUSE_TRANSIENT)
+        sim_fail(w->sim, "prune has given up on a transient failure: %s", s.error.message);
     w->oracle.is_pruned |= result.bases_removed > 0;
     sim_trace_line(w->sim, "prune: %zu files removed%s%s", result.objects_removed, ok ? "" : ": ",
                    ok ? "" : s.error.message);
