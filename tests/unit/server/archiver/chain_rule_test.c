@@ -53,7 +53,7 @@ static enum chain_verdict judge(struct chain_view v, struct timeline_record curr
 static enum chain_verdict judge_below_junk(struct chain_view v, struct timeline_record current,
                                            uint32_t number)
 {
-    const struct timeline_head head = { current, number, { "junk" } };
+    const struct timeline_head head = { current, number, { .message = "junk" } };
     v.compared = current.number;
     return chain_rule(&v, &head, &all);
 }
