@@ -121,6 +121,14 @@ def test_the_commands_for_leases_work(site, page):
     assert site.get(b"leased") is None
 
 
+def test_the_usage_view_and_its_command_name_the_same_prefixes(site, page):
+    site.put(b"big/files/a", 100_000 * b"x")
+    page.open(site.console("usage"))
+    page.click(".icicle a", "big/")
+    page.shows(".space tbody th", "big/files/")
+    assert "files/" in site.paste(page.text(".space pre"))
+
+
 def test_the_commands_for_users_work_with_any_name(new_site, page):
     site = new_site(1)
     site.enable_auth()

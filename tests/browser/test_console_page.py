@@ -22,7 +22,7 @@ from harness.witness import two_sites
 from page import Page, install_certificate
 
 ZONES = "rack-a", "rack-b", "rack-c"
-VIEWS = "", "keys/", "watch/", "leases", "users", "backups", "changes", "alarms"
+VIEWS = "", "keys/", "watch/", "leases", "users", "usage", "backups", "changes", "alarms"
 
 
 @pytest.fixture(scope="module")
