@@ -67,7 +67,7 @@ const omitted = (count) => count > 0 && h("p", { class: "quiet" }, "Older ones a
 function pointTable({ points, pointsOmitted, error }) {
   if (points.length === 0 && error) return undefined;
   return h("section", { id: "points" }, h("h2", null, h("i", { class: "marker point" }), "Named restore points"),
-    points.length === 0 ? h("p", { class: "quiet" }, "None. Create one with ", inlineCommand(ctl(["backup", "mark"], "before-upgrade")), ".") : [
+    points.length === 0 ? h("p", { class: "quiet" }, "None. To create one: ", inlineCommand(ctl(["backup", "mark"], "before-upgrade"))) : [
       h("table", null, h("thead", null, headRow(["Name", "Created"], ["Revision"])),
         h("tbody", null, points.map((p) => h("tr", null,
           h("th", { scope: "row", class: "key" }, p.name, !p.isAuthentic && h("span", { class: "warn" }, " (unsigned)")),
@@ -97,7 +97,7 @@ function inventory(view) {
     view.inventory && [
       h("div", { class: "columns" }, pointTable(view.inventory), baseTable(view.inventory)),
       h("p", { class: "quiet" }, `Timeline ${view.inventory.timeline}, as of ${timestamp(view.inventory.at)}. ` +
-        "To check for lost files, run ", status, ".")],
+        "To check for lost files: ", status)],
     !view.inventory && !error && h("p", { class: "quiet" }, "The repository has not been listed yet."),
   ];
 }

@@ -12,14 +12,14 @@ const PROBLEMS_SHOWN = 4;
 
 function headline() {
   const { level, subject, text } = cluster.isStale ? { level: "", subject: "State unknown" } : cluster.headline;
-  const { problems, advice } = cluster;
+  const { problems, advice } = cluster; // a command in the headline is also in one of these
   const more = problems.slice(PROBLEMS_SHOWN).length + advice.length;
   return h("section", { class: "headline" },
-    h("div", { class: "section-head" }, h("h1", { class: level }, sentence(subject)), freshness(cluster.seenAt)),
+    h("div", { class: "section-head" }, h("h1", { class: level }, sentence(subject.replace(/; run `.*/, ""))), freshness(cluster.seenAt)),
     h("p", null, text),
     problems.length + more > 0 && h("ul", { class: "findings" },
       problems.slice(0, PROBLEMS_SHOWN).map((f) => h("li", { class: f.level }, h("a", { href: `#/alarms/${f.subject}` }, sentence(f.text)))),
-      more > 0 && h("li", { class: "quiet" }, h("a", { href: "#/alarms" }, plural(more, problems.length > 0 ? "more finding" : "minor finding")))));
+      more > 0 && h("li", { class: "quiet" }, h("a", { href: "#/alarms" }, plural(more, problems.length > 0 ? "more finding" : "finding")))));
 }
 
 // ---- members ----
