@@ -22,27 +22,30 @@ def by_prefix(rows):
 
 
 def test_du_and_the_size_of_a_snapshot(tmp_path):
-    with Cluster(1, ["--quota-backend-bytes", str(16 << 20)]) as cluster, \
-            Client(cluster.start().nodes[0].endpoint) as client:
-        endpoint = cluster.nodes[0].endpoint
-        assert not holdfastctl(endpoint, "snapshot", "save", tmp_path / "small").stderr
-        many = [txn(success=[Put(key=b"/r/pods/%03d/%03d" % (i, k)) for k in range(125)]) for i in range(560)]
-        assert send_all(client.kv.Txn, many) == len(many), "more than one slice"
-        for _ in range(20):
-            client.put(b"/r/hot\x1b", b"x" * 1_000_000)
+    with Cluster(1) as cluster:
+        node, = cluster.start().nodes
+        with Client(node.endpoint) as client:
+            many = [txn(success=[Put(key=b"/r/pods/%03d/%03d" % (i, k)) for k in range(125)]) for i in range(560)]
+            assert send_all(client.kv.Txn, many) == len(many)  # for more than one slice of the scan
+            assert not holdfastctl(node.endpoint, "snapshot", "save", tmp_path / "small").stderr
+            for _ in range(20):
+                revision = client.put(b"/r/hot\x1b", b"x" * 1_000_000).header.revision
+        node.stop()  # the flush compresses the values
+        node.flags += ["--quota-backend-bytes", str(16 << 20)]
+        node.start().wait_ready()
 
-        found = report(endpoint, "du", "/r/")
+        found = report(node.endpoint, "du", "/r/")
         assert [(name, row["keys"], row["live_bytes"], row["history_bytes"])
                 for name, row in by_prefix(found["children"]).items()] == [
             (b"/r/hot\x1b", 1, 1_000_007, 19 * 1_000_007), (b"/r/pods/", 70_000, 70_000 * 15, 0)]
         assert list(by_prefix(found["most_history"])) == [b"/r/hot\x1b"]
         assert found["store_bytes"] < found["quota_bytes"] < found["uncompressed_bytes"]
-        assert b"\n  /r/hot\\x1b " in holdfastctl(endpoint, "du").stdout
-        assert b"\n(558 more) " in holdfastctl(endpoint, "du", "/r/pods/", "--limit=2").stdout
-        assert b"exceeds the quota of 17 MB" in holdfastctl(endpoint, "snapshot", "save", tmp_path / "large").stderr
+        assert b"\n  /r/hot\\x1b " in holdfastctl(node.endpoint, "du").stdout
+        assert b"\n(558 more) " in holdfastctl(node.endpoint, "du", "/r/pods/", "--limit=2").stdout
+        assert b"exceeds the quota of 17 MB" in holdfastctl(node.endpoint, "snapshot", "save", tmp_path / "large").stderr
 
-        client.compact(client.revision())
-        assert report(endpoint, "du")["history_bytes"] == 0
+        holdfastctl(node.endpoint, "compaction", str(revision))
+        assert report(node.endpoint, "du")["history_bytes"] == 0
 
 
 def test_only_root_learns_who_is_busy(tmp_path):
@@ -57,14 +60,16 @@ def test_only_root_learns_who_is_busy(tmp_path):
             assert next(events).events
             for _ in range(20):
                 reader.prefix(b"rows/")
-            for i in range(70):
+            writer.send(txn(success=[Put(key=b"w/batch/1%d" % i, value=b"x" * 60_000) for i in range(10)]))
+            for i in range(67):
                 writer.send(txn(success=[Put(key=b"w/index"), Put(key=b"w/logs/%d" % i, value=os.urandom(200_000))]))
 
         top = report(first.endpoint, "top", "--interval=100ms", *ROOT)
         ann, prefixes = top["clients"][0], by_prefix(top["prefixes"])
-        assert (ann["user"], ann["address"], ann["requests"], ann["watches"]) == ("ann", "127.0.0.1", 92, 1)
+        assert (ann["user"], ann["address"], ann["requests"], ann["watches"]) == ("ann", "127.0.0.1", 90, 1)
         assert prefixes[b"rows/"]["requests"] == 20 and prefixes[b"both"]["sent_bytes"] > 5000
-        assert sum(row["written_bytes"] for name, row in prefixes.items() if name.startswith(b"w/logs/")) > 14_000_000
+        assert sum(row["written_bytes"] for name, row in prefixes.items() if name.startswith(b"w/logs/")) > 13_400_000
+        assert prefixes[b"w/batch/"]["written_bytes"] > 600_000
         assert b"\nann at 127.0.0.1 " in holdfastctl(first.endpoint, "top", "--interval=100ms", *ROOT).stdout
 
         culprit = b'Most of the growth is under "w/logs/". Top writer: ann at 127.0.0.1, with 14 MB'
