@@ -40,8 +40,8 @@ enum {
     GRPC_MESSAGE_BYTES_MAX = INT32_MAX, /* the most that gRPC's libraries can receive */
     GRPC_BLOCK_BYTES_BEFORE = 5,        /* the prefix of each message on the wire */
     GRPC_UNCHARGED_BYTES = 4096 - GRPC_BLOCK_BYTES_BEFORE, /* such a response never has to wait */
-    /* A client that has read nothing of a response for this long loses it, if another needs the
-     * memory. */
+    /* A client that has read nothing of a response, or sent nothing of a request, for this long
+     * loses it, if another needs the memory. */
     GRPC_PAUSED_MS = 2000,
     /* The time limit for a call without valid credentials: enough for a login under load. */
     GRPC_ANONYMOUS_CALL_MS = 30 * 1000,
@@ -303,6 +303,10 @@ bool grpc_call_is_congested(const struct grpc_call *call);
 
 /* Returns whether a stream should keep its queue short, to save memory. */
 bool grpc_call_is_memory_short(const struct grpc_call *call);
+
+/* Returns UINT64_MAX while memory is plentiful, or if the call does not accept parts. Otherwise a
+ * stream should send a large message in parts of this size, which its client can accept at once. */
+uint64_t grpc_call_pace_bytes(const struct grpc_call *call);
 
 /* Returns the usage of the call's connection. Valid for the lifetime of the call. */
 struct conn_usage *grpc_call_usage(struct grpc_call *call);

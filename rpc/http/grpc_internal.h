@@ -110,10 +110,11 @@ struct grpc_server {
     size_t spare_count;
     struct list uploads; /* ordered by last progress, oldest first */
     struct timer upload_timer;
+    struct list receiving;     /* granted reservations whose requests are still arriving */
     struct list reservations;  /* waiting, oldest first */
     uint64_t reservation_bytes_max; /* the largest of them, as of the last attempt to grant them */
     struct list waiting_lanes;      /* struct http2_lane with waiting calls, in round-robin order */
-    struct timer memory_timer;      /* set while there are any */
+    struct timer memory_timer;      /* set while any request or response waits */
     struct grpc_call *oversized;    /* the waiting call that large responses yield to, or NULL */
     uint64_t streams_yield_until_ms; /* a paused stream was evicted shortly before */
     uint64_t deadlines_end_us; /* end of this turn's slice for expiring calls; 0: not started */
@@ -157,7 +158,8 @@ static inline bool grpc_call_holds_much(const struct grpc_call *call)
 /* Resumes the responses for which there is memory now. */
 void grpc_server_grant_memory(struct grpc_server *server);
 
-/* Ends the streams of paused clients, if waiting responses need their memory. */
+/* Ends the streams of paused clients periodically, for as long as others wait for memory. */
+void grpc_server_begin_checks(struct grpc_server *server);
 void grpc_server_on_memory_time(void *owner);
 
 /* Charges the connection to the principal that the credentials identify. */
@@ -191,6 +193,12 @@ void grpc_call_dispatch_unary(struct grpc_call *call);
 
 /* Resumes the requests for which there is memory now. */
 void grpc_server_grant_reservations(struct grpc_server *server);
+
+/* Ends the uploads of paused clients. Call it periodically while requests wait. */
+void grpc_server_reclaim_reservations(struct grpc_server *server);
+
+/* Frees the call's message, and releases its reservation. The arena stays charged. */
+void grpc_call_release_message(struct grpc_call *call);
 
 /* Rejects the call because it does not fit in its budget. */
 void grpc_call_refuse_over_budget(struct grpc_call *call);

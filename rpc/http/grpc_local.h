@@ -66,12 +66,18 @@ struct grpc_reservation {
     uint64_t *charged_bytes; /* the owner's charge of BUDGET_REQUEST_BYTES, which it releases */
     /* Ends the wait: the owner resumes receiving, or executes the request if it is complete. */
     void (*granted)(struct grpc_reservation *r);
+    /* The client has paused while others wait: the owner releases the charge, and fails the
+     * request so that it can be retried. */
+    void (*evicted)(struct grpc_reservation *r);
     void *owner;
     /* Internal. */
-    struct grpc_server *server;
-    uint64_t wanted_bytes;  /* 0: not waiting */
-    uint64_t backlog_bytes; /* charged meanwhile */
-    struct list link;       /* in server->reservations, while waiting */
+    struct grpc_server *server; /* NULL: ended */
+    uint64_t request_bytes;
+    uint64_t wanted_bytes;   /* 0: not waiting */
+    uint64_t backlog_bytes;  /* charged meanwhile */
+    uint64_t progress_ms;    /* once granted: when its connection was last seen to send */
+    uint64_t progress_bytes; /* conn->processed_bytes at that time */
+    struct list link;        /* in server->reservations or server->receiving */
 };
 
 /* Reserves memory for a request. If it is waiting afterwards, the owner must pause the request. One
@@ -83,7 +89,7 @@ void grpc_reservation_begin(struct grpc_reservation *r, struct grpc_server *serv
  * Returns false if over budget. */
 bool grpc_reservation_hold(struct grpc_reservation *r, uint64_t buffer_bytes) MUST_USE;
 
-/* Stops waiting. Safe to call twice, or on a zeroed struct. */
+/* Call once the request has arrived, or never will. Safe to call twice, or on a zeroed struct. */
 void grpc_reservation_end(struct grpc_reservation *r);
 
 static inline bool grpc_reservation_is_waiting(const struct grpc_reservation *r)

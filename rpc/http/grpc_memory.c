@@ -20,6 +20,7 @@ constexpr uint64_t SMALL_PARTS = 16;
 constexpr uint64_t SPARE_PARTS = 64; /* in addition to the response, if that is more */
 
 constexpr uint64_t CHECK_MS = 250;
+constexpr uint64_t BLIND_PACE_BYTES = 32 << 10;
 constexpr uint64_t STREAMS_YIELD_MS = 2 * (uint64_t)GRPC_PAUSED_MS;
 
 /* ---- admission ---- */
@@ -54,14 +55,38 @@ static uint64_t oversized_bytes(const struct grpc_call *call)
     return is_ahead && lane_has_space(first) ? first->wait.bytes : 0;
 }
 
+static bool streams_are_yielding(const struct grpc_server *server)
+{
+    return io_now_ms(server->options.io) < server->streams_yield_until_ms;
+}
+
 /* One event may wait for hundreds of paused clients, each of which keeps its memory until it is
  * evicted. Once a stream has been, the others leave some for the reads, which have deadlines. */
 static bool must_yield(const struct grpc_call *call)
 {
-    const struct grpc_server *server = call->server;
     return grpc_call_holds_much(call) ||
-           (call->stream.lane == HTTP2_LANE_STREAMS &&
-            io_now_ms(server->options.io) < server->streams_yield_until_ms);
+           (call->stream.lane == HTTP2_LANE_STREAMS && streams_are_yielding(call->server));
+}
+
+static uint64_t send_window_bytes(const struct http2_stream *s)
+{
+    int32_t stream = nghttp2_session_get_stream_remote_window_size(s->session->ng, s->id);
+    int32_t connection = nghttp2_session_get_remote_window_size(s->session->ng);
+    return stream > 0 && connection > 0 ? min_u64((uint64_t)stream, (uint64_t)connection) : 0;
+}
+
+/* A client that does not read a stream closes its window. One that has stopped altogether leaves it
+ * open, which only an eviction reveals. */
+uint64_t grpc_call_pace_bytes(const struct grpc_call *call)
+{
+    const struct budget_account *account = grpc_account_of(call);
+    bool is_yielding = streams_are_yielding(call->server);
+    bool is_plentiful = !is_yielding && budget_available(account, BUDGET_RESPONSE_BYTES) >
+                                            budget_share_max(account, BUDGET_RESPONSE_BYTES) / 2;
+    if (is_plentiful || !grpc_call_accepts_parts(call))
+        return UINT64_MAX;
+    uint64_t bytes = max_u64(send_window_bytes(&call->stream), GRPC_UNCHARGED_BYTES);
+    return is_yielding ? min_u64(bytes, BLIND_PACE_BYTES) : bytes;
 }
 
 /* Returns by how much the call's budget falls short of admitting the response. */
@@ -100,10 +125,16 @@ static struct http2_lane *queue_of(const struct grpc_call *call)
     return &call->stream.session->lanes[is_small ? HTTP2_LANE_SMALL : call->stream.lane];
 }
 
+void grpc_server_begin_checks(struct grpc_server *server)
+{
+    struct io *io = server->options.io;
+    if (!timer_is_set(&server->memory_timer))
+        io_timer_set(io, &server->memory_timer, io_now_ms(io) + CHECK_MS);
+}
+
 static void enqueue(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
-    struct io *io = server->options.io;
     struct http2_lane *lane = queue_of(call);
     if (lane->call_count++ == 0) {
         list_init(&lane->calls);
@@ -113,8 +144,7 @@ static void enqueue(struct grpc_call *call)
     list_init(&call->wait.link);
     list_push_back(&lane->calls, &call->wait.link);
     server->counters.responses_delayed++;
-    if (!timer_is_set(&server->memory_timer))
-        io_timer_set(io, &server->memory_timer, io_now_ms(io) + CHECK_MS);
+    grpc_server_begin_checks(server);
 }
 
 static void dequeue(struct grpc_call *call)
@@ -238,6 +268,17 @@ static void evict(struct grpc_call *call)
     http2_stream_evict(&call->stream);
 }
 
+/* An HTTP response is reset without any promise about its request. Returns the bytes freed. */
+static uint64_t request_evict(struct grpc_server *server, struct http2_stream *s)
+{
+    const uint64_t *held = &conn_account(s->session->conn)->held[BUDGET_RESPONSE_BYTES];
+    uint64_t held_before = *held;
+    server->counters.responses_evicted++;
+    streams_yield(server);
+    http2_request_evict(s);
+    return held_before - min_u64(held_before, *held);
+}
+
 /* Ends paused streams of the connection until `wanted` bytes are freed, and returns how many were.
  * No reset could tell a client that its write has taken effect, so the response to one is given as
  * long as a stalled connection, and is then closed with it. */
@@ -249,8 +290,10 @@ static uint64_t conn_reclaim(struct grpc_server *server, struct conn *c, uint64_
          at = at->next) {
         struct http2_stream *s = LIST_ENTRY(at, struct http2_stream, link);
         struct grpc_call *call = (struct grpc_call *)s;
-        uint64_t paused_ms = s->request ? 0 : http2_stream_paused_ms(s);
-        if (call->is_repeatable && paused_ms >= GRPC_PAUSED_MS) {
+        uint64_t paused_ms = http2_stream_paused_ms(s);
+        if (s->request) {
+            freed += paused_ms >= GRPC_PAUSED_MS ? request_evict(server, s) : 0;
+        } else if (call->is_repeatable && paused_ms >= GRPC_PAUSED_MS) {
             freed += s->out.capacity;
             evict(call);
         } else if (!call->is_repeatable && paused_ms >= server->options.write_stall_ms) {
@@ -266,7 +309,7 @@ static uint64_t conn_reclaim(struct grpc_server *server, struct conn *c, uint64_
 static uint64_t http1_reclaim(struct grpc_server *server, struct conn *c)
 {
     uint64_t held = conn_account(c)->held[BUDGET_RESPONSE_BYTES];
-    if (!c->sending || conn_now_ms(c) - c->sending_ms < GRPC_PAUSED_MS)
+    if (conn_blocked_ms(c) < GRPC_PAUSED_MS)
         return 0;
     server->counters.responses_evicted++;
     streams_yield(server);
@@ -300,12 +343,16 @@ void grpc_server_on_memory_time(void *owner)
 {
     struct grpc_server *server = owner;
     struct io *io = server->options.io;
-    if (list_is_empty(&server->waiting_lanes))
+    if (list_is_empty(&server->waiting_lanes) && list_is_empty(&server->reservations))
         return;
     /* If this member has paused, all its clients seem to have. */
     bool is_late = io_now_ms(io) > server->memory_timer.deadline_ms + CHECK_MS;
     io_timer_set(io, &server->memory_timer, io_now_ms(io) + CHECK_MS);
-    uint64_t wanted = is_late ? 0 : shortfall(server);
+    if (is_late)
+        return;
+    if (!list_is_empty(&server->reservations))
+        grpc_server_reclaim_reservations(server);
+    uint64_t wanted = shortfall(server);
     uint64_t held_max = budget_used(&server->conns.budget, BUDGET_RESPONSE_BYTES);
     for (; wanted > 0 && held_max > HTTP2_OUT_REUSE_BYTES; held_max /= 4)
         wanted -= min_u64(wanted, band_reclaim(server, held_max, wanted));

@@ -118,8 +118,7 @@ static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
     return false;
 }
 
-/* Frees the message. The arena stays charged. */
-static void in_release(struct grpc_call *call)
+void grpc_call_release_message(struct grpc_call *call)
 {
     budget_adjust(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.charged_bytes,
                   call->arena.meter ? arena_charge(call, call->arena.total_bytes) : 0);
@@ -143,7 +142,7 @@ static void call_clear(struct grpc_call *call)
     call->arena.meter = NULL;
     struct arena arena = call->arena;
     grpc_reservation_end(&call->reservation);
-    in_release(call);
+    grpc_call_release_message(call);
     buffer_done(&call->head);
     budget_release(grpc_account_of(call), BUDGET_HEADER_BYTES, call->header_bytes);
     budget_release(grpc_account_of(call), BUDGET_CALLS, 1);
@@ -572,7 +571,7 @@ static void on_complete_message(struct grpc_call *call, struct slice message, bo
     call->upload_bytes = GRPC_PROGRESS_BYTES;
     if (call->method->client_streams) {
         call_dispatch(call, message);
-        in_release(call);
+        grpc_call_release_message(call);
         return;
     }
     call->message_seen = true;
@@ -643,6 +642,8 @@ void grpc_call_dispatch_unary(struct grpc_call *call)
     struct slice message = call->message;
     call->message = slice_of(NULL, 0);
     call->message_borrowed = false;
+    if (call->reservation.server)
+        grpc_reservation_end(&call->reservation);
     /* A message that arrived unfragmented may not have been charged yet. */
     if (message.size > GRPC_SMALL_REQUEST_BYTES && !in_charge(call, message.size))
         return;
@@ -652,7 +653,7 @@ void grpc_call_dispatch_unary(struct grpc_call *call)
     /* A pending request keeps its own decoded copy, so it stays charged until its stream closes.
      * Otherwise thousands of large writes could be pending at once (I8). */
     if (s->finished)
-        in_release(call);
+        grpc_call_release_message(call);
     else
         in_trim(call, message.size);
 }

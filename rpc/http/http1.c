@@ -391,6 +391,8 @@ uint64_t http1_time(struct http1 *h, uint64_t now_ms)
     bool receives = h->http.head.size > 0 && !h->http.request_ended;
     if (h->http.status != 0 || h->http.request_ended || h->websocket || h->conn->suspended)
         return UINT64_MAX;
+    if (receives && conn_delays_input(h->conn))
+        h->since_ms = now_ms;
     uint64_t end_ms = h->since_ms + (receives ? HTTP_STALL_MS : HTTP1_IDLE_MS);
     if (now_ms < end_ms)
         return end_ms;

@@ -31,7 +31,8 @@
 #include "rpc/wire/conn.h"
 
 enum {
-    HTTP2_WINDOW_BYTES = 1 << 20, /* per connection, and for a stream that has been resumed */
+    HTTP2_WINDOW_BYTES = 1 << 20,            /* per connection, apart from http2_expect */
+    HTTP2_WINDOW_BYTES_MAX = 16 << 20,       /* with that, and for a stream that has been resumed */
     HTTP2_INITIAL_WINDOW_BYTES = 128 * 1024, /* per stream: all that a paused one may receive */
     HTTP2_NARROW_WINDOW_BYTES = 1024 + 5,    /* the same in a narrow session: a small message */
     HTTP2_WIDE_SESSIONS = 16,      /* with this many wide ones, a new session begins narrow */
@@ -182,6 +183,7 @@ struct http2 {
     uint64_t waiting_bytes;       /* output queued in the streams */
     uint64_t progress_ms;         /* when output was last sent, or was first queued */
     uint64_t ping_ms;             /* when our outstanding ping was sent; 0: none */
+    uint64_t challenge_ms;        /* likewise, for http2_challenge */
     uint64_t client_ping_ms;      /* when the client's last ping arrived */
     uint64_t probe_bytes;         /* of DATA, since the bandwidth probe arrived */
     uint64_t reset_ms;            /* when we last reset a stream; 0: never */
@@ -219,10 +221,13 @@ static inline bool http2_is_congested(const struct http2 *h)
     return h->lanes[HTTP2_LANE_LARGE].waiting_bytes > h->env->options.waiting_bytes_max;
 }
 
+/* Pings the client to find out if it is running, unless challenge_ms shows an unanswered ping. */
+void http2_challenge(struct http2 *h);
+
 /* Estimates the memory queued for the socket. */
 uint64_t http2_unsent_bytes(const struct http2 *h);
 
-/* ---- the initial window (http2_window.c) ---- */
+/* ---- receive windows (http2_window.c) ---- */
 
 /* Narrows every session until http2_env_end_shortage, so that clients keep the requests for which
  * the server has no memory. Each client may still send what its connection's window allows. */
@@ -231,6 +236,9 @@ void http2_env_end_shortage(struct http2_env *env, uint64_t now_ms);
 
 /* Lets the client send large requests without waiting for credit, unless memory is short. */
 void http2_widen(struct http2 *h);
+
+/* Lets the client send a request that has its memory without using up the connection's window. */
+void http2_expect(struct http2 *h, uint64_t request_bytes);
 
 /* ---- streams ---- */
 
@@ -241,8 +249,9 @@ void http2_stream_promise(struct http2_stream *s, uint64_t size);
 /* Moves a stream with a single response of this size to its lane, unless it has begun already. */
 void http2_stream_choose_lane(struct http2_stream *s, uint64_t size);
 
-/* Returns for how long the client has kept a charged buffer from being sent, or 0. A stream that
- * only waits for its turn on a connection that makes progress is not paused. */
+/* Returns for how long the client has kept a charged buffer, or any part of an HTTP response, from
+ * being sent, or 0. A stream that only waits for its turn on a connection that makes progress is
+ * not paused. */
 uint64_t http2_stream_paused_ms(const struct http2_stream *s);
 
 /* Frees the stream's output at once, and resets it so that the client sees UNAVAILABLE. The request

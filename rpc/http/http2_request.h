@@ -30,6 +30,12 @@ bool http2_request_open(struct http2_stream *s, const struct http_env *env, stru
 /* Advances the response of the session's next waiting request. Returns false if none can be. */
 bool http2_request_serve_next(struct http2 *session);
 
+/* Returns whether the request is waiting for http2_request_serve_next. */
+bool http2_request_is_ready(const struct http2_stream *s);
+
+/* Resets the stream, and ends its request without waiting for the reset to be sent. */
+void http2_request_evict(struct http2_stream *s);
+
 /* Ends the request of a stream that is closing. */
 void http2_request_close(struct http2_stream *s);
 

@@ -1,9 +1,13 @@
-/* Chooses the initial window of each session's streams (RFC 9113 §6.9.2).
+/* Chooses the initial window of each session's streams (RFC 9113 §6.9.2), and the connection's.
  *
  * A wide window saves a large request a round trip, but whatever a client has sent takes memory,
  * even if its request has to wait. A narrow window admits only a small request, so any number of
  * large ones can wait (L3). SETTINGS takes a round trip to arrive, so a session is wide only if it
- * is one of a few, or has sent a large request since the last shortage. */
+ * is one of a few, or has sent a large request since the last shortage.
+ *
+ * The connection's window bounds what is in transit by then. Requests that already have their
+ * memory get credit on top of it. */
+#include "base/number.h"
 #include "rpc/http/http2_internal.h"
 
 static void wide_add(struct http2 *h)
@@ -61,6 +65,29 @@ void http2_widen(struct http2 *h)
         return;
     wide_add(h);
     window_announce(h);
+}
+
+static bool connection_window_set(struct http2 *h, uint64_t bytes)
+{
+    return nghttp2_session_set_local_window_size(h->ng, NGHTTP2_FLAG_NONE, 0, (int32_t)bytes) == 0;
+}
+
+/* The credit is granted only once: after a window has shrunk, nghttp2 withholds its updates until
+ * the client has used up the difference. It would also withhold the part of an increase that undoes
+ * an earlier decrease, so that is sent explicitly. */
+void http2_expect(struct http2 *h, uint64_t request_bytes)
+{
+    if (request_bytes <= HTTP2_INITIAL_WINDOW_BYTES)
+        return;
+    int32_t credit = nghttp2_session_get_local_window_size(h->ng);
+    uint64_t bytes = (credit > HTTP2_WINDOW_BYTES ? (uint64_t)credit : HTTP2_WINDOW_BYTES) +
+                     request_bytes - HTTP2_INITIAL_WINDOW_BYTES;
+    bool is_raised = connection_window_set(h, min_u64(bytes, HTTP2_WINDOW_BYTES_MAX));
+    int32_t withheld = nghttp2_session_get_effective_recv_data_length(h->ng);
+    if (!is_raised || nghttp2_submit_window_update(h->ng, NGHTTP2_FLAG_NONE, 0, withheld) != 0 ||
+        !connection_window_set(h, HTTP2_WINDOW_BYTES))
+        conn_fail(h->conn, CONN_END_NOMEM);
+    conn_mark_dirty(h->conn);
 }
 
 void http2_env_begin_shortage(struct http2_env *env)

@@ -250,6 +250,10 @@ void conn_fail(struct conn *c, enum conn_end end);
 /* Returns whether the connection is anonymous and other anonymous input is backlogged. */
 bool conn_is_contended(const struct conn *c);
 
+/* Returns whether the server is keeping the client's input waiting, so that a lack of progress is
+ * no sign of a stalled client. */
+bool conn_delays_input(const struct conn *c);
+
 /* Stops reading from the connection until unthrottled, for at most CONN_THROTTLE_MS. Its requests
  * queue up at the client, at no cost to the server. A second call has no effect. */
 void conn_throttle(struct conn *c);
@@ -305,6 +309,12 @@ static inline bool conn_out_is_full(const struct conn *c)
 static inline uint64_t conn_now_ms(const struct conn *c)
 {
     return io_now_ms(c->set->options.io);
+}
+
+/* Returns for how long the current send has been in flight, or 0. */
+static inline uint64_t conn_blocked_ms(const struct conn *c)
+{
+    return c->sending ? conn_now_ms(c) - c->sending_ms : 0;
 }
 
 #endif

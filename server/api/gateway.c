@@ -272,6 +272,14 @@ static void text_on_granted(struct grpc_reservation *r)
         unary_on_end(h);
 }
 
+static void text_on_evicted(struct grpc_reservation *r)
+{
+    struct http_request *h = r->owner;
+    text_clear(h);
+    refuse(h, GRPC_UNAVAILABLE,
+           slice_of_text("the request stalled while others waited for memory: send it again"));
+}
+
 /* A body of unknown length cannot wait for memory, and is charged as it arrives. */
 static void text_reserve(struct http_request *h)
 {
@@ -284,6 +292,7 @@ static void text_reserve(struct http_request *h)
     g->reservation = (struct grpc_reservation){ .conn = h->conn,
                                                 .charged_bytes = &g->text_reserved_bytes,
                                                 .granted = text_on_granted,
+                                                .evicted = text_on_evicted,
                                                 .owner = h };
     grpc_reservation_begin(&g->reservation, g->gateway->grpc, bytes);
     bool waits = grpc_reservation_is_waiting(&g->reservation);

@@ -14,6 +14,7 @@ constexpr uint32_t LARGE_BYTES = 300'000;
 constexpr uint32_t SMALL_BYTES = 20'000;
 constexpr uint32_t REQUESTS_BYTES = 1 << 20;
 constexpr uint32_t UPLOAD_BYTES = 40'000;
+constexpr uint32_t HUGE_UPLOAD_BYTES = 1'000'000;
 constexpr uint32_t STALL_MS = 30'000;
 constexpr uint32_t WIDE = 1 << 30;
 constexpr size_t CALLS_MAX = 64; /* per client */
@@ -31,6 +32,8 @@ struct reply {
 struct client {
     int fd;
     uint32_t window_bytes; /* the server's initial window */
+    uint64_t credit_bytes; /* all that the server has added to the connection's window */
+    bool has_ping;
     size_t count;
     struct reply replies[CALLS_MAX];
 };
@@ -40,6 +43,7 @@ static struct grpc_server *server;
 static const struct grpc_counters *counters;
 static struct client clients[FAKE_NET_STREAMS];
 static size_t client_count;
+static uint64_t request_bytes_max = REQUESTS_BYTES;
 static size_t decoded_bytes; /* of every request */
 
 /* ---- the server: a request is the size of its response ---- */
@@ -106,6 +110,9 @@ static void frames_read(struct client *c)
             if (frame[i + 1] == NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE)
                 c->window_bytes = get_be32(frame + i + 2);
         }
+        if (frame[3] == NGHTTP2_WINDOW_UPDATE && get_be32(frame + 5) == 0)
+            c->credit_bytes += get_be32(frame + 9);
+        c->has_ping |= frame[3] == NGHTTP2_PING;
         r->bytes += frame[3] == NGHTTP2_DATA ? get_be32(frame) >> 8 : 0;
         r->has_ended |= frame[3] == NGHTTP2_HEADERS && (frame[4] & NGHTTP2_FLAG_END_STREAM);
     }
@@ -252,9 +259,9 @@ static void setup(void)
         .connection_count_max = 100,
         .stream_count_max = CALLS_MAX,
         .call_count_max = 1000,
-        .message_bytes_max = UPLOAD_BYTES,
+        .message_bytes_max = HUGE_UPLOAD_BYTES,
         .header_bytes_max = 1 << 20,
-        .request_bytes_max = REQUESTS_BYTES,
+        .request_bytes_max = request_bytes_max,
         .response_bytes_max = LIMIT_BYTES,
         .connection_out_bytes_max = LANE_BYTES,
         .write_stall_ms = STALL_MS,
@@ -263,6 +270,12 @@ static void setup(void)
     cr_assert_eq(grpc_server_open(&server, &options), GRPC_SERVER_OK);
     cr_assert_eq(grpc_server_listen(server, &(struct io_addr){}, &bound), 0);
     counters = grpc_server_counters(server);
+}
+
+static void setup_with_ample_memory(void)
+{
+    request_bytes_max = 1 << 30;
+    setup();
 }
 
 static void on_closed(void *)
@@ -278,6 +291,7 @@ static void teardown(void)
 }
 
 TestSuite(grpc_memory, .init = setup, .fini = teardown);
+TestSuite(grpc_window, .init = setup_with_ample_memory, .fini = teardown);
 
 Test(grpc_memory, a_crowd_is_served_once_it_reads)
 {
@@ -381,6 +395,25 @@ Test(grpc_memory, a_stream_yields_while_its_socket_is_full)
     cr_assert(is_served(stuck, READ, SMALL_BYTES));
 }
 
+Test(grpc_memory, a_stream_is_paced_once_half_of_the_memory_is_taken)
+{
+    struct client *c = client_open();
+    window_set(c, LARGE_BYTES);
+    call(c, EVENTS, 0);
+    const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
+    const struct grpc_call *stream = (const struct grpc_call *)session->current;
+    cr_assert_eq(grpc_call_pace_bytes(stream), UINT64_MAX);
+    call(client_open(), STREAM, LIMIT_BYTES / 4 * 3);
+    cr_assert_eq(grpc_call_pace_bytes(stream), LARGE_BYTES - c->replies[0].bytes);
+
+    cr_assert_not(is_served(client_open(), READ, 2 * LARGE_BYTES));
+    advance(GRPC_PAUSED_MS + 500);
+    cr_assert_eq(counters->responses_evicted, 1);
+    cr_assert_lt(grpc_call_pace_bytes(stream), HTTP2_SMALL_BYTES, "others may have stopped too");
+    advance(2 * GRPC_PAUSED_MS);
+    cr_assert_eq(grpc_call_pace_bytes(stream), UINT64_MAX);
+}
+
 Test(grpc_memory, a_slow_reader_keeps_its_response)
 {
     struct client *slow = client_open();
@@ -481,6 +514,80 @@ Test(grpc_memory, a_granted_request_times_out_if_it_is_never_sent)
     cr_assert_eq(counters->calls_stalled, 1);
 }
 
+/* Returns a client whose upload holds the memory that the next one needs. */
+static struct client *holder_open(void)
+{
+    struct client *holder = client_open();
+    requests_limit(REQUESTS_BYTES / 2);
+    upload_begin(holder, UPLOAD_BYTES);
+    cr_assert_eq(counters->calls_delayed, 0);
+    return holder;
+}
+
+static struct conn *first_conn(void)
+{
+    return LIST_ENTRY(server->conns.all.next, struct conn, link);
+}
+
+Test(grpc_memory, a_paused_upload_yields_only_to_a_waiting_request)
+{
+    const struct client *holder = holder_open();
+    advance(2 * GRPC_PAUSED_MS);
+    cr_assert_eq(holder->replies[0].reset_code, 0);
+    struct client *c = client_open();
+    size_t id = upload_begin(c, UPLOAD_BYTES);
+    advance(300);
+    cr_assert_eq(holder->replies[0].reset_code, NGHTTP2_REFUSED_STREAM);
+    cr_assert(upload_end(c, id, UPLOAD_BYTES));
+    cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
+}
+
+Test(grpc_memory, a_slow_upload_keeps_its_memory)
+{
+    static const uint8_t zeros[50];
+    struct client *holder = holder_open();
+    upload_begin(client_open(), UPLOAD_BYTES);
+    for (int i = 0; i < 4; i++) {
+        advance(GRPC_PAUSED_MS - 500);
+        for (size_t sent = 0; sent < GRPC_PROGRESS_BYTES; sent += sizeof zeros)
+            frame_send(holder, NGHTTP2_DATA, 0, 1, slice_of(zeros, sizeof zeros));
+    }
+    cr_assert_eq(counters->calls_delayed, 1);
+    cr_assert_eq(counters->calls_stalled, 0);
+}
+
+Test(grpc_memory, a_request_does_not_wait_for_each_paused_upload_in_turn)
+{
+    static const uint8_t payload[8];
+    holder_open();
+    for (size_t i = 0; i < CROWD; i++)
+        upload_begin(client_open(), UPLOAD_BYTES);
+    struct client *c = client_open();
+    size_t id = upload_begin(c, UPLOAD_BYTES);
+    for (uint64_t ms = 0; ms < GRPC_PAUSED_MS + 300; ms += 50) {
+        advance(50);
+        if (c->has_ping)
+            frame_send(c, NGHTTP2_PING, NGHTTP2_FLAG_ACK, 0, slice_of(payload, sizeof payload));
+        c->has_ping = false;
+    }
+    cr_assert(upload_end(c, id, UPLOAD_BYTES));
+    cr_assert_eq(counters->calls_stalled, 1);
+}
+
+Test(grpc_memory, an_upload_is_not_blamed_for_input_that_the_server_holds_back)
+{
+    holder_open();
+    struct conn *conn = first_conn();
+    upload_begin(client_open(), UPLOAD_BYTES);
+    for (uint64_t ms = 0; ms < 2 * GRPC_UPLOAD_STALL_MS; ms += 50) {
+        conn_throttle(conn);
+        advance(50);
+    }
+    cr_assert_eq(counters->calls_stalled, 0);
+    advance(2 * GRPC_PAUSED_MS);
+    cr_assert_eq(counters->calls_stalled, 1);
+}
+
 Test(grpc_memory, a_small_request_needs_no_memory_even_in_fragments)
 {
     struct client *c = client_open();
@@ -539,4 +646,33 @@ Test(grpc_memory, only_a_few_sessions_begin_with_a_wide_window)
     turns(4);
     cr_assert_eq(clients[HTTP2_WIDE_SESSIONS - 1].window_bytes, HTTP2_INITIAL_WINDOW_BYTES);
     cr_assert_eq(clients[HTTP2_WIDE_SESSIONS].window_bytes, HTTP2_NARROW_WINDOW_BYTES);
+}
+
+/* ---- the connection's window ---- */
+
+Test(grpc_window, requests_that_have_memory_get_credit_once)
+{
+    constexpr size_t COUNT = 12;
+    constexpr uint64_t BEYOND_BYTES = HUGE_UPLOAD_BYTES - HTTP2_INITIAL_WINDOW_BYTES;
+    struct client *c = client_open();
+    uint64_t sent_bytes = 0;
+    for (int round = 0; round < 3; round++) {
+        size_t ids[COUNT];
+        for (size_t i = 0; i < COUNT; i++)
+            ids[i] = upload_begin(c, HUGE_UPLOAD_BYTES);
+        cr_assert_geq(c->credit_bytes, sent_bytes + (COUNT * BEYOND_BYTES));
+        for (size_t i = 0; i < COUNT; i++)
+            cr_assert(upload_end(c, ids[i], HUGE_UPLOAD_BYTES));
+        sent_bytes += COUNT * (GRPC_PREFIX_BYTES + HUGE_UPLOAD_BYTES);
+        cr_assert_leq(c->credit_bytes, sent_bytes + HTTP2_WINDOW_BYTES);
+    }
+}
+
+Test(grpc_window, a_waiting_request_gets_no_credit)
+{
+    struct client *c = client_open();
+    requests_limit(0);
+    uint64_t credit_bytes = c->credit_bytes;
+    upload_begin(c, HUGE_UPLOAD_BYTES);
+    cr_assert_eq(c->credit_bytes, credit_bytes);
 }

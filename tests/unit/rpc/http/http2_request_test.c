@@ -2,8 +2,7 @@
 #include <criterion/criterion.h>
 
 #include "base/bytes.h"
-#include "rpc/http/grpc.h"
-#include "rpc/http/http2_request.h"
+#include "rpc/http/grpc_internal.h"
 #include "tests/support/fake_net.h"
 
 enum {
@@ -35,6 +34,7 @@ static size_t call_count;
  *
  * /upload  responds once the request has ended
  * /large   streams LARGE_BYTES
+ * /held    responds with most of the budget
  * /huge    responds with more than the budget allows
  * any other path is rejected immediately */
 
@@ -72,8 +72,21 @@ static void on_request(struct http_request *h)
         http_respond_streamed(h, 200, NULL, NULL);
     else if (slice_is_text(http_path(h), "/huge"))
         http_respond_text(h, 200, NULL, NULL, slice_of(huge, sizeof huge));
+    else if (slice_is_text(http_path(h), "/held"))
+        http_respond_text(h, 200, NULL, NULL, slice_of(huge, 12 << 20));
     else if (!slice_is_text(http_path(h), "/upload"))
         http_respond_text(h, 404, NULL, NULL, slice_of_text("no"));
+}
+
+static void on_memory(void *, struct grpc_call *call)
+{
+    call_count++;
+    grpc_call_finish(call, GRPC_OK, nullptr);
+}
+
+static void on_wait(void *, struct grpc_call *call, struct slice)
+{
+    cr_assert(grpc_call_await_memory(call, 2 << 20, GRPC_UNPACED, on_memory, nullptr));
 }
 
 static void on_call(void *owner, struct grpc_call *call, struct slice message)
@@ -152,12 +165,13 @@ static void request_send(uint32_t id, bool ends, const char *const *fields)
 
 static void client_open(unsigned kind, uint32_t window_bytes)
 {
-    static const struct grpc_method methods[] = { { "/t/Call", false, on_call, NULL } };
+    static const struct grpc_method methods[] = { { "/t/Call", false, on_call, NULL },
+                                                  { "/t/Wait", false, on_wait, NULL } };
     static const struct http_env http = { .on_request = on_request };
     const struct grpc_options options = {
         .io = &net.io,
         .methods = methods,
-        .method_count = 1,
+        .method_count = 2,
         .http = &http,
         .connection_count_max = 4,
         .stream_count_max = STREAMS,
@@ -298,6 +312,49 @@ Test(http2_request, an_upload_without_progress_times_out)
     cr_assert_eq(replies[1].reset_code, NGHTTP2_CANCEL);
     cr_assert_eq(open_count, 0);
     client_close();
+}
+
+Test(http2_request, an_upload_is_not_blamed_for_input_that_the_server_holds_back)
+{
+    client_open(0, 1 << 16);
+    REQUEST(1, false, "/upload");
+    advance(HTTP_STALL_MS - 1);
+    conn_throttle(LIST_ENTRY(server->conns.all.next, struct conn, link));
+    advance(1);
+    cr_assert_eq(replies[1].reset_code, NOT_RESET);
+    advance(HTTP_STALL_MS);
+    cr_assert_eq(replies[1].reset_code, NGHTTP2_CANCEL);
+    client_close();
+}
+
+/* With a full socket, not even the reset can be sent. */
+static void paused_response_check(uint32_t window_bytes, bool holds_sends)
+{
+    client_open(0, window_bytes);
+    REQUEST(1, false, "/t/Wait", "content-type", "application/grpc");
+    net.holds_sends = holds_sends;
+    REQUEST(3, true, "/held");
+    frame_send(NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, 1, slice_of("\0\0\0\0\0", 5));
+    for (int ms = 0; ms < GRPC_PAUSED_MS; ms += 250) {
+        cr_assert_eq(call_count, 0);
+        advance(250);
+    }
+    cr_assert_eq(call_count, 1);
+    net.holds_sends = false;
+    advance(0);
+    cr_assert_eq(replies[3].reset_code, NGHTTP2_CANCEL);
+    cr_assert_not(replies[3].has_ended);
+    client_close();
+}
+
+Test(http2_request, a_response_with_a_closed_window_yields_its_memory)
+{
+    paused_response_check(0, false);
+}
+
+Test(http2_request, a_response_with_a_full_socket_yields_its_memory)
+{
+    paused_response_check(1 << 30, true);
 }
 
 Test(http2_request, a_rejection_waits_briefly_for_the_end_of_the_request)

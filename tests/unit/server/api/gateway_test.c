@@ -302,6 +302,29 @@ Test(gateway, a_request_waits_for_memory_unless_it_is_small)
     client_close(fd);
 }
 
+Test(gateway, a_paused_upload_yields_to_a_waiting_request)
+{
+    request_bytes_max = 1 << 20;
+    int paused = client_open();
+    int waiting = fake_net_connect(&net);
+    budget_set_limit(grpc_server_budget(server), BUDGET_REQUEST_BYTES,
+                     (struct budget_limit){ .max = 370'000 });
+    static const char head[] = "POST /v3/range HTTP/1.1\r\nContent-Length: 2014\r\n\r\n{";
+    cr_assert(fake_net_deliver(&net, paused, slice_of_text(head)));
+    char body[3000];
+    snprintf(body, sizeof body, "{\"key\":\"YQ==\"%2000s}", "");
+    post(waiting, "/v3/hold", "", body);
+    for (int ms = 0; ms <= GRPC_PAUSED_MS + 250 && !held; ms += 50) {
+        fake_net_advance(&net, 50);
+        turns();
+    }
+    cr_assert(held);
+    expect(paused, 503,
+           "{\"code\":14,\"message\":\"the request stalled while others waited for memory: send it "
+           "again\"}");
+    client_close(waiting);
+}
+
 /* Each line is sent as its own HTTP chunk. */
 Test(gateway, a_stream_has_a_line_for_each_message)
 {
