@@ -2,12 +2,15 @@
 
 #include <stdlib.h>
 
+#include "base/number.h"
 #include "proto/watch_response.h"
 #include "server/api/api.h"
 #include "server/api/job.h"
 #include "server/api/traffic.h"
 
 constexpr size_t PART_BYTES = 480 << 10; /* less than any fragment of etcd's */
+/* Each part of an event reads all of it, so parts grow with what the client has accepted. */
+constexpr uint64_t SENT_TO_PART_RATIO = 8;
 /* For a value and its predecessor, which may predate a lower request limit. */
 constexpr size_t EVENT_ARENA_BYTES = 16 << 20;
 constexpr size_t EVENT_ARENA_REQUESTS = 4;
@@ -38,7 +41,7 @@ static bool is_last(const struct part_job *job)
 /* Only the last fragment lacks its flag, so the events move up once it turns out to be that. */
 static void preamble_put(struct part_job *job, struct buffer *block, size_t events_at)
 {
-    job->preamble.fragment &= !is_last(job);
+    job->preamble.fragment &= job->part.has_later_event;
     uint8_t *to = block->data + GRPC_BLOCK_BYTES_BEFORE;
     to += watch_preamble_pack(&job->preamble, to);
     size_t gap = (size_t)(block->data + events_at - to);
@@ -83,7 +86,8 @@ static bool part_fits(const struct watch_large *large, const struct part_job *jo
     size_t size = job->base.response_bytes;
     if (job->begins_message)
         return !job->is_empty || !has_begun(large);
-    return is_last(job) ? size == large->missing_bytes : size < large->missing_bytes;
+    bool ends_message = large->fragments ? job->part.next_offset == 0 : is_last(job);
+    return ends_message ? size == large->missing_bytes : size < large->missing_bytes;
 }
 
 static enum etcd_error part_check(struct watch_large *large, const struct part_job *job)
@@ -107,6 +111,8 @@ static bool part_send(struct watch_large *large, struct part_job *job)
     size_t size = job->base.response_bytes;
     job->base.response = nullptr;
     large->next = job->part.next;
+    large->next_offset = job->part.next_offset;
+    large->sent_bytes += size;
     large->is_complete = is_last(job);
     if (job->is_empty)
         return true;
@@ -144,7 +150,9 @@ static void part_done(struct api_job *base)
         if (!api_call_await_memory(base->call, large->whole_bytes, GRPC_PACED, large->on_memory))
             watch_large_advance(large);
     } else if (!api_job_await_memory(base, large->on_memory)) {
-        report(large, part_send(large, job) ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS);
+        bool is_sent = part_send(large, job);
+        grpc_call_forgo_memory(base->call->grpc); /* the part may have shrunk since it waited */
+        report(large, is_sent ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS);
     } else if (!has_begun(large)) {
         read_pin_release(&large->pin);
     }
@@ -158,13 +166,24 @@ static enum etcd_error revision_hold(struct watch_large *large, const struct api
     int64_t revision = large->header.revision;
     if (has_begun(large))
         return large->pin.revision != 0 ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS;
-    large->history_start = large->compact_revision = job->compact_revision;
-    if (revision < job->compact_revision)
+    large->history_start = hub_history_start(large->hub);
+    large->compact_revision = job->compact_revision;
+    if (revision < large->history_start)
         return ETCD_E_COMPACTED;
     read_pin_take(node_read_pins(job->api->options.node), &large->pin,
-                  revision > job->compact_revision ? revision - 1 : revision,
-                  job->compact_revision);
+                  revision > large->history_start ? revision - 1 : revision, large->history_start);
     return ETCD_OK;
+}
+
+/* A part that exceeded the client's window by one byte would stay in memory as a whole. */
+static void part_limit(struct part_job *job, const struct watch_large *large)
+{
+    uint64_t bytes = grpc_call_pace_bytes(large->read.call->grpc);
+    job->part.splits_event = bytes < UINT64_MAX;
+    if (job->begins_message)
+        bytes -= GRPC_BLOCK_BYTES_BEFORE + watch_preamble_size(&job->preamble);
+    bytes = max_u64(bytes, large->sent_bytes / SENT_TO_PART_RATIO);
+    job->part.bytes_max = large->whole_bytes > 0 ? large->whole_bytes : min_u64(bytes, PART_BYTES);
 }
 
 static void job_fill(struct part_job *job, const struct watch_large *large, struct slice end)
@@ -180,7 +199,7 @@ static void job_fill(struct part_job *job, const struct watch_large *large, stru
         .compact_revision = large->history_start,
         .from =
             has_begun(large) ? large->next : (struct kv_revision){ .main = large->header.revision },
-        .bytes_max = large->whole_bytes > 0 ? large->whole_bytes : PART_BYTES,
+        .from_offset = large->next_offset,
         .measures_rest = !large->fragments && !has_begun(large),
         .is_cancelled = &job->base.is_cancelled,
     };
@@ -191,6 +210,7 @@ static void job_fill(struct part_job *job, const struct watch_large *large, stru
     job->preamble.header = &job->header;
     job->preamble.watch_id = large->watch_id;
     job->preamble.fragment = large->fragments;
+    part_limit(job, large);
     size_t request_bytes_max = job->base.api->options.request_bytes_max;
     arena_init(&job->base.arena, EVENT_ARENA_BYTES + (EVENT_ARENA_REQUESTS * request_bytes_max));
 }

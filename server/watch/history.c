@@ -112,7 +112,7 @@ static void watchers_select(struct hub_pass *pass, struct list *queue, struct hu
         if (!node)
             break;
         struct watcher *w = LIST_ENTRY(node, struct watcher, link);
-        if (w->next_revision < compact_revision) {
+        if (w->next_revision < (w->was_live ? hub_history_start(hub) : compact_revision)) {
             uint64_t steps = hub_group_steps(w->group);
             hub_drop(hub, w, compact_revision);
             if (hub_slice_charge(slice, steps))
@@ -157,8 +157,8 @@ static void deliver_one(struct hub_pass *pass, struct hub_pass_range *r, struct 
     struct hub *hub = pass->hub;
     if (pass->result == WATCH_BATCH_FULL && !pass->ranges->next &&
         w->next_revision == pass->first) {
-        if (!hub->options.on_large(w))
-            list_push_back(&w->client->parked, &w->link);
+        w->reads_next = true;
+        hub_park(hub, w);
         return;
     }
     if (pass_must_split(pass) && pass->is_oversize && pass->watcher_count == 1)
@@ -169,7 +169,7 @@ static void deliver_one(struct hub_pass *pass, struct hub_pass_range *r, struct 
              hub_deliver(hub, w, &r->range, pass->batch.revision))
         hub_enqueue(hub, w);
     else
-        list_push_back(&w->client->parked, &w->link);
+        hub_park(hub, w);
 }
 
 /* Returns false if the time slice ran out, in which case watchers may remain. */
@@ -292,7 +292,7 @@ static void pass_begin(struct hub *hub, struct list *queue, struct hub_slice *sl
     pass->view = read.view;
     hub->counters.history_reads++;
     watch_batch_begin(&pass->batch, &pass->index, pass->view, pass->first, hub_live_upto(hub),
-                      keyspace_gapless(hub->options.keyspace)->compact_revision);
+                      hub_history_start(hub));
     pass->result = kv_changes_need_store(&pass->batch.changes)
                        ? WATCH_BATCH_MORE
                        : watch_batch_fill(&pass->batch, PASS_STEPS_INLINE);

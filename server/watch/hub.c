@@ -134,7 +134,7 @@ void hub_group_unref(struct hub *hub, struct hub_group *group)
 static void live_enter(struct hub *hub, struct watcher *w)
 {
     struct hub_group *group = w->group;
-    w->is_live = true;
+    w->is_live = w->was_live = true;
     w->client->behind_count--;
     hub->live_count++;
     list_push_back(&group->live, &w->link);
@@ -151,6 +151,20 @@ static void live_leave(struct hub *hub, struct watcher *w)
     list_remove(&w->link);
     if (list_is_empty(&group->live) && list_is_empty(&group->served))
         list_remove(&group->link);
+}
+
+static void live_fall_behind(struct hub *hub, struct watcher *w)
+{
+    live_leave(hub, w);
+    hub->retention.fell_behind_ms = io_now_ms(hub->options.io);
+}
+
+void hub_park(struct hub *hub, struct watcher *w)
+{
+    bool reads_next = w->reads_next;
+    w->reads_next = false;
+    if (!reads_next || !hub->options.on_large(w))
+        list_push_back(&w->client->parked, &w->link);
 }
 
 void hub_enqueue(struct hub *hub, struct watcher *w)
@@ -268,7 +282,7 @@ static void live_fall_back(struct hub *hub, struct hub_slice *slice)
             return;
         struct hub_group *group = LIST_ENTRY(hub->live_groups.next, struct hub_group, link);
         struct watcher *w = LIST_ENTRY(group->live.next, struct watcher, link);
-        live_leave(hub, w);
+        live_fall_behind(hub, w);
         if (w->next_revision <= hub->revision)
             w->next_revision = hub->revision + 1;
         if (w->client->behind_count <= PRIORITY_WATCHES_MAX)
@@ -297,7 +311,7 @@ static bool live_begin(struct hub *hub)
     }
     live->view = read.view;
     watch_batch_begin(&live->batch, &hub->index, live->view, hub->revision + 1, state->revision,
-                      state->compact_revision);
+                      hub_history_start(hub));
     live->phase = HUB_LIVE_MATCHING;
     if (kv_changes_need_store(&live->batch.changes))
         live_match_end(live, HUB_LIVE_FALLING_BACK);
@@ -326,8 +340,8 @@ static bool group_deliver(struct hub *hub, struct hub_group *group, struct hub_s
         struct watcher *w = LIST_ENTRY(node, struct watcher, link);
         list_push_back(&group->served, node);
         if (!hub_deliver(hub, w, &group->range, batch->revision)) {
-            live_leave(hub, w);
-            list_push_back(&w->client->parked, &w->link);
+            live_fall_behind(hub, w);
+            hub_park(hub, w);
         }
         if (hub_slice_charge(slice, hub_delivery_steps(batch, group)) || hub->is_paused)
             return false;
@@ -368,6 +382,8 @@ void hub_turn_end(struct hub *hub)
     /* Watchers that caught up now would only be moved back to history. */
     if (hub->live.phase != HUB_LIVE_FALLING_BACK && !hub->is_paused)
         hub_history_advance(hub);
+    if (hub->counters.watchers > 0)
+        hub_retention_advance(hub);
 }
 
 /* ---- public interface ---- */
@@ -437,7 +453,8 @@ bool hub_add(struct hub *hub, struct watcher *w, struct hub_client *client,
                                             : keyspace_state(hub->options.keyspace)->revision + 1,
     };
     client->behind_count++;
-    hub->counters.watchers++;
+    if (hub->counters.watchers++ == 0)
+        hub_retention_advance(hub);
     hub_enqueue(hub, w);
     return true;
 }
@@ -449,7 +466,8 @@ void hub_remove(struct hub *hub, struct watcher *w)
     else
         list_remove(&w->link);
     w->client->behind_count--;
-    hub->counters.watchers--;
+    if (--hub->counters.watchers == 0)
+        read_pin_release(&hub->retention.pin);
     hub_group_unref(hub, w->group);
     /* At shutdown, nothing else would close the view. */
     if (hub->live_count == 0 && hub->live.phase == HUB_LIVE_MATCHING)

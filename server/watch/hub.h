@@ -33,6 +33,8 @@ struct watcher {
     struct list link;
     int64_t next_revision; /* earlier events were delivered or not requested */
     bool is_live;
+    bool was_live;   /* at any time, so a compaction gives it time to catch up */
+    bool reads_next; /* on_events sets this to have on_large called for the revision it returns */
 };
 
 /* Events for one watcher: whole revisions, in ascending order. */
@@ -56,9 +58,9 @@ struct hub_options {
     /* Consumes whole revisions from the front, and returns the first revision that it did not
      * consume. Must not add or remove watchers. */
     int64_t (*on_events)(struct watcher *watcher, const struct hub_events *events);
-    /* The watcher's next revision is larger than that. Returns true if the client will read it by
-     * itself, and the hub then ignores the watcher until hub_continue. Otherwise the watcher waits
-     * for hub_resume. */
+    /* The watcher's next revision exceeds the allowance, or reads_next was set. Returns true if the
+     * client will read it by itself, and the hub then ignores the watcher until hub_continue.
+     * Otherwise the watcher waits for hub_resume. */
     bool (*on_large)(struct watcher *watcher);
     /* Called after the watcher was removed because the events that it needs next were compacted or,
      * if compact_revision is 0, are damaged. */
@@ -112,6 +114,10 @@ void hub_turn_end(struct hub *hub);
 
 /* Returns the revision up to which live watchers have received all events. */
 int64_t hub_revision(const struct hub *hub);
+
+/* Returns the compact revision as it applies to watchers that have been live. It may lag the
+ * keyspace's while they catch up, and a view that is opened now has the history since then. */
+int64_t hub_history_start(const struct hub *hub);
 
 struct hub_counters hub_counters(const struct hub *hub);
 

@@ -1,7 +1,9 @@
-/* internal.h: shared by hub.c (watchers and live events) and history.c (lagging watchers). */
+/* internal.h: shared by hub.c (watchers and live events), history.c (lagging watchers) and
+ * retention.c (compactions). */
 #ifndef SERVER_WATCH_INTERNAL_H
 #define SERVER_WATCH_INTERNAL_H
 
+#include "server/node/replica/read_pin.h"
 #include "server/watch/hub.h"
 
 enum {
@@ -58,11 +60,19 @@ struct hub_live {
     struct hub_group *group; /* being served now; NULL: take the next group */
 };
 
+struct hub_retention {
+    struct read_pin pin;     /* held while there are watchers, unless it was just revoked */
+    int64_t next_revision;   /* the compaction that it is delaying; 0: none */
+    uint64_t compacted_ms;   /* when that took effect */
+    uint64_t fell_behind_ms; /* when a live watcher last did; 0: never */
+};
+
 struct hub {
     struct hub_options options;
     struct hub_counters counters;
     struct range_index index;
     struct hub_live live;
+    struct hub_retention retention;
     int64_t revision;
     size_t keys_bytes; /* of all groups */
     struct list live_groups;
@@ -91,8 +101,14 @@ void hub_group_unref(struct hub *hub, struct hub_group *group);
 bool hub_deliver(struct hub *hub, struct watcher *watcher, const struct hub_range *range,
                  int64_t revision);
 
+/* Takes an unlinked watcher whose events were not all consumed, and leaves it to its client. */
+void hub_park(struct hub *hub, struct watcher *watcher);
+
 /* Puts an unlinked watcher on the live list if it is caught up, or else in a history queue. */
 void hub_enqueue(struct hub *hub, struct watcher *watcher);
+
+/* retention.c: takes the pin, or moves it on if no watcher needs it. There must be watchers. */
+void hub_retention_advance(struct hub *hub);
 
 /* history.c: reads history for some of the lagging watchers. */
 void hub_history_advance(struct hub *hub);

@@ -1,5 +1,6 @@
 #include "server/watch/revision.h"
 
+#include "base/number.h"
 #include "proto/watch_response.h"
 
 void revision_part_begin(struct revision_part *part, struct kv_view *view)
@@ -33,6 +34,24 @@ static enum kv_err event_next(struct revision_part *part, struct arena *arena,
                : KV_OK;
 }
 
+/* Keeps only this part's share of its first event, the last `size` bytes of `out`. */
+static void event_trim(struct revision_part *part, struct kv_revision mod, size_t size,
+                       struct buffer *out)
+{
+    uint8_t *event = out->data + out->size - size;
+    size_t skipped = min_u64(part->from_offset, size);
+    size_t kept = size - skipped;
+    if (part->splits_event && kept > part->bytes_max) {
+        part->rest_bytes = kept - part->bytes_max;
+        kept = part->bytes_max;
+        part->next = mod;
+        part->next_offset = skipped + kept;
+    }
+    if (skipped > 0)
+        memmove(event, event + skipped, kept);
+    out->size -= size - kept;
+}
+
 enum kv_err revision_part_read(struct revision_part *part, struct arena *arena, struct buffer *out)
 {
     for (uint64_t bytes = 0;;) {
@@ -43,9 +62,11 @@ enum kv_err revision_part_read(struct revision_part *part, struct arena *arena, 
         if (err != KV_OK || !found)
             return err;
         size_t size = watch_event_size(&event.message);
-        if (part->next.main == 0 && bytes > 0 && bytes + size > part->bytes_max)
+        if (part->next.main == 0 && bytes > 0 &&
+            (bytes + size > part->bytes_max || part->from_offset > 0))
             part->next = record.mod;
         if (part->next.main != 0) {
+            part->has_later_event = true;
             if (!part->measures_rest)
                 return KV_OK;
             part->rest_bytes += size;
@@ -54,6 +75,9 @@ enum kv_err revision_part_read(struct revision_part *part, struct arena *arena, 
         uint8_t *to = buffer_extend(out, size);
         if (!to)
             return KV_E_NOMEM;
-        bytes += watch_event_pack(&event.message, to);
+        watch_event_pack(&event.message, to);
+        if (bytes == 0)
+            event_trim(part, record.mod, size, out);
+        bytes += size;
     }
 }

@@ -1,7 +1,9 @@
 """The Watch semantics that etcd's clients rely on, tested with raw messages and with etcdctl."""
 
 import base64
+import contextlib
 import json
+import os
 import queue
 import subprocess
 import urllib.request
@@ -439,6 +441,47 @@ def test_a_paused_large_revision_holds_up_only_its_stream(small_node):
         wait_until(lambda: watches(small_node) == 2)
 
 
+def test_a_compaction_does_not_overtake_a_watch_that_was_current(small_node):
+    """The second watch has to wait for the first, and the put for both."""
+    with Client(small_node.endpoint, SMALL_WINDOW) as client, Stream(client) as stream, Stream(client) as late:
+        stream.create(key=b"k", range_end=b"l", prev_kv=True)
+        deletion = pause_in_large_revision(small_node, client, stream)
+        client.put(b"k000")
+        revision = client.put(b"other").header.revision
+        client.compact(revision)
+        flush(small_node)
+        late.create(key=b"k000", start_revision=deletion)
+        assert late.next().compact_revision == revision
+        responses = []
+        for _ in range(4):
+            responses.append(stream.next())
+            assert not responses[-1].canceled
+        responses.sort(key=lambda r: (r.watch_id, r.header.revision))
+        for deleted, put in responses[:2], responses[2:]:
+            assert_deleted(deleted.events, LARGE_KEYS)
+            assert [e.kv.mod_revision for e in put.events] == [deletion + 1]
+        client.compact(client.put(b"other").header.revision, physical=True)
+        assert metric(small_node, "holdfast_read_pins_revoked_total") == 0
+
+
+def test_a_large_event_does_not_wait_for_paused_watchers(small_node):
+    """They are due several times the memory for responses."""
+    values = {b"a1": os.urandom(MB), b"a2": b"small", b"a3": b"compressible" * 20_000}
+    with Client(small_node.endpoint, SMALL_WINDOW) as lazy, Client(small_node.endpoint) as client, \
+            contextlib.ExitStack() as stack:
+        streams = [stack.enter_context(Stream(c)) for c in [lazy] * 40 + [client]]
+        for i, stream in enumerate(streams):
+            stream.create(key=b"a", range_end=b"b", fragment=i % 2 == 1)
+        revision = client.send(txn(success=[Put(key=k, value=v) for k, v in values.items()])).header.revision
+        for stream in reversed(streams):
+            responses = [stream.next()]
+            while responses[-1].fragment:
+                responses.append(stream.next())
+            is_intact = [(e.kv.key, e.kv.value) for r in responses for e in r.events] == list(values.items())
+            assert (is_intact, responses[-1].header.revision) == (True, revision)
+        assert metric(small_node, "holdfast_responses_evicted_total") == 0
+
+
 def test_a_large_revision_that_loses_its_pin_can_be_retried(small_node):
     with Client(small_node.endpoint, SMALL_WINDOW) as client, Stream(client) as stream:
         pause_in_large_revision(small_node, client, stream)
@@ -475,7 +518,7 @@ def test_a_json_watch_gets_a_large_revision_whole_or_ends_as_compacted(small_nod
 
 
 def test_events_wait_for_response_memory(small_node):
-    with Client(small_node.endpoint, SMALL_WINDOW) as client, Stream(client) as stream:
+    with Client(small_node.endpoint) as client, Stream(client) as stream:
         stream.create(key=b"other")
         with AttackScenario(small_node) as scenario:
             scenario.attacker().rpc(1, "KV/Txn", txn(success=[pb.RangeRequest(key=b"k", range_end=b"k125")]))

@@ -42,9 +42,11 @@ void read_pin_release(struct read_pin *pin)
 
 static void pin_revoke(struct read_pins *pins, struct read_pin *pin, const char *reason)
 {
+    read_pin_release(pin);
+    if (pin->is_precaution)
+        return;
     LOG_WARNF("interrupted a slow read of a compacted revision", log_text("reason", reason));
     pins->revoked++;
-    read_pin_release(pin);
 }
 
 void read_pins_set_store(struct read_pins *pins, struct store *store)

@@ -21,6 +21,7 @@ enum {
 struct read_pin {
     struct list link;
     int64_t revision; /* 0: not held */
+    bool is_precaution; /* set after read_pin_take: revoking it interrupts no read */
     bool is_overtaken;
     uint64_t overtaken_ms;
 };
