@@ -173,7 +173,8 @@ class Client:
     async def watch(self, is_idle):
         """Returns all events. Like etcd's clients, it resumes after UNAVAILABLE, which it must expect if it pauses."""
         events = []
-        for began in attempts():
+        while True:  # for as long as the fleet may run
+            began = time.monotonic()
             call = pb.WatchStub(self.channel).Watch(iter([pb.WatchRequest(create_request=pb.WatchCreateRequest(
                 key=b"jobs/", range_end=prefix_end(b"jobs/"), prev_kv=self.number % 8 < 2,
                 start_revision=events[-1][0] + 1 if events else self.fleet.first_revision))]), wait_for_ready=True)
@@ -181,16 +182,15 @@ class Client:
                 async for response in call:
                     assert not response.canceled, response
                     events += [(e.kv.mod_revision, e.type, e.kv.key) for e in response.events]
-                    if events and events[-1][2] == LAST_KEY:
+                    if LAST_KEY in (keys := [key for _, _, key in events]):
                         call.cancel()
-                        return events[:[key for _, _, key in events].index(LAST_KEY)]
+                        return events[:keys.index(LAST_KEY)]
                     if self.is_lazy:
                         await is_idle.wait()
             except grpc.RpcError as error:
                 if not (self.is_lazy and error.code().name == "UNAVAILABLE"):
                     self.fleet.note("watch", error, began)
                 await asyncio.sleep(0.1)
-        raise AssertionError(f"a watch keeps failing: {self.fleet.errors}")
 
     async def session(self, is_idle):
         lease = (await self.fleet.until_done(self.leases.LeaseGrant, pb.LeaseGrantRequest(TTL=600))).ID
@@ -206,6 +206,7 @@ class Client:
             except (grpc.RpcError, asyncio.InvalidStateError):
                 self.fleet.note("renewal", grpc.aio.AioRpcError(await call.code(), None, None, await call.details()),
                                 began)
+                await asyncio.sleep(0.1)
 
     async def lock(self, rng):
         lease = (await self.leases.LeaseGrant(pb.LeaseGrantRequest(TTL=600), **CALL)).ID
