@@ -292,11 +292,11 @@ def test_a_user_sees_the_keys_and_roles_that_they_may_read(page):
         assert page.texts(".matches a") == ["app/a/1", "app/c/1", "z1"]
         page.click("#views a", "Users")
         page.contains("main", "write: prefix drop/")
-        assert page.texts("tbody th") == ["ann", "app", "more"]
+        assert page.texts("table:not(.commands) tbody th") == ["ann", "app", "more"]
         page.click("#user")
         sign_in(page, console(node, "users"), "root")
         page.contains("main", "unused")
-        assert page.texts("tbody th")[:2] == ["ann", "root"]
+        assert page.texts("table:not(.commands) tbody th")[:2] == ["ann", "root"]
 
 
 def test_a_user_is_identified_by_a_client_certificate(tmp_path):
@@ -375,7 +375,7 @@ def test_standbys_are_shown(tmp_path, page):
             page.open(console(group.nodes[0]))
             page.shows("h1", "Standby: read-only")
             assert page.texts(".findings .bad") == []
-            page.contains(".headline p", "This standby follows a member")
+            page.contains(".headline > p", "This standby follows a member")
             wait_value(group, "value")
             page.click("#views a", "Keys")
             page.shows("[role=treeitem]", "key")
