@@ -36,7 +36,6 @@ nav:
       - Migrating from etcd: docs/moving-from-etcd.md
       - Migrate a live etcd cluster: docs/how-to/migrate-a-live-cluster.md
       - Moving from Bitnami's chart: docs/moving-from-bitnami.md
-      - Production checklist: docs/production-checklist.md
       - Sizing: docs/sizing.md
       - Monitoring: docs/monitoring.md
       - Usage and quotas: docs/usage.md

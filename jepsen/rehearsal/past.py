@@ -44,9 +44,8 @@ def create(world):
     set_back(world, YEAR_S)
     world.environment = "export PATH=/srv/past:$PATH LD_PRELOAD=/srv/past/clock.so HOLDFAST_CLOCK=/srv/past/clock\n"
     world.follow("set-up-a-cluster", lambda text: re.sub("'s3://.*'", f"file://{ARCHIVE}", text))
-    world.follow("add-an-application")
-    for prefix in "set", "session", "watch", "lock", "guarded":
-        world.sh(f"holdfastctl role grant-permission app readwrite {prefix}/ --prefix")
+    world.follow("add-an-application", lambda text: text.replace(
+        "[app/]", "[app/, set/, session/, watch/, lock/, guarded/]").replace(", quota: 1GiB", ""))
     world.sh("(echo; seq -f 'put board/%g text' 100; echo; echo) | holdfastctl txn")
 
 

@@ -24,7 +24,7 @@ fcntl.ioctl(os.open("{VOLUME}", os.O_RDONLY), 0x8004587d, struct.pack("I", 2))'"
 
 
 def fill_in(text):
-    return text.replace("https://minio:9443", PROXY).replace("holdfastctl apply prod", "holdfastctl apply --yes prod")
+    return text.replace("https://minio:9443", PROXY).replace("holdfastctl apply prod", "yes | holdfastctl apply prod")
 
 
 def is_released(device):

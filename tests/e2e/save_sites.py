@@ -200,7 +200,7 @@ def write_operator(site):
             holdfastctl apply --yes prod
             cp prod/app/client.crt revoked.crt
             sed -i s/10.0.0.5/10.0.0.6/ prod/cluster.yaml
-            holdfastctl apply --yes prod --revoke app --rotate ca,backup-keys
+            holdfastctl apply --yes prod --remove s1 --revoke app --rotate ca,backup-keys
             cp -a prod revoked.crt {site.path}""")
 
 

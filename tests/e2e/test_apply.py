@@ -3,6 +3,7 @@ files, and test_guides.py the usual procedures."""
 
 from harness.cluster import wait_until
 from harness.lifetime import Lifetime
+from harness.outside_ca import OutsideCa
 
 APPLY = "holdfastctl apply --yes prod"
 HOSTS = [f"10.0.0.{i}" for i in (1, 2, 3)]
@@ -23,6 +24,65 @@ def refusal(machines, script):
 
 def test_the_life_of_a_cluster(machines):
     Lifetime(machines).run()
+
+
+def test_the_life_of_a_cluster_with_an_outside_ca(machines):
+    OutsideCa(machines).run()
+
+
+def test_a_harmful_setting_reaches_one_member_and_is_reverted(machines):
+    create(machines, 3)
+    said = refusal(machines, f"sed -i s/80%/2kB/ prod/cluster.yaml; {APPLY}")
+    assert said.count("] Restart") == 1 and "from 80% to 2000" in said and "quota: " in said
+    said = refusal(machines, f"echo '  scrub-interval: 1d' >>prod/cluster.yaml; {APPLY}")
+    assert "] Restart" not in said and "--ignore quota" in said, "a later run must not take the damage for normal"
+    assert machines.sh(f"sed -i '/scrub/d; s/2kB/80%/' prod/cluster.yaml; {APPLY}").count("] Restart") == 1
+
+
+def test_a_setting_that_locks_the_operator_out_is_reverted(machines):
+    create(machines, 1)
+    refusal(machines, f"echo '  client-cert-allowed-hostname: nobody' >>prod/cluster.yaml; {APPLY} --timeout 2s")
+    machines.sh(f"sed -i /nobody/d prod/cluster.yaml; {APPLY}; holdfastctl get greeting")
+
+
+def test_applications_are_declared(machines):
+    def declare(entry, flags=""):
+        return machines.call(f"sed -i 's|^  - app.*|  - app{entry}|' prod/cluster.yaml; {APPLY} {flags}")
+
+    create(machines, 1)
+    machines.sh("holdfastctl user add app --no-password; holdfastctl role add other; holdfastctl quota set other/ --keys 5")
+    entry = ": {prefixes: [app/, shared/: read], access: readwrite, quota: {bytes: 1MiB, keys: 10}}"
+    assert "did not create" in declare(entry)[1]
+    machines.sh("holdfastctl user delete app")
+    assert declare(entry)[0] == 0
+    machines.sh("holdfastctl --context prod/app put app/a 1; holdfastctl --context prod/app get shared/a")
+    assert "permission denied" in refusal(machines, "holdfastctl --context prod/app put shared/a 1")
+    assert "app/" in machines.sh("holdfastctl quota list; holdfastctl apply prod --check-drift")
+
+    machines.sh("""holdfastctl user grant-role app root; holdfastctl role grant-permission app readwrite shared/ --prefix
+        holdfastctl role grant-permission app read greeting; holdfastctl quota remove app/""")
+    said = refusal(machines, "holdfastctl apply prod --check-drift")
+    assert all(change in said for change in ("Revoke the role root", "Give app read access to shared/",
+                                             "access of app to greeting", "from none to 1.0 MB and 10 keys"))
+    machines.sh(f"{APPLY}; holdfastctl apply prod --check-drift")
+
+    assert "--remove app" in declare("")[1] and declare("", "--remove app")[0] == 0
+    machines.sh("holdfastctl user list; holdfastctl role list | grep -vx root", "root\nother")
+    quotas = machines.sh("holdfastctl quota list")
+    assert "other/" in quotas and "app/" not in quotas
+
+
+def test_pull_takes_only_the_current_version_of_a_secret(machines):
+    """The run that replaces it has recorded the new version everywhere, but has installed it nowhere, then on n2."""
+    create(machines, 2)
+    machines.sh(f"""cp -a prod other; cp prod/files/key old; echo fresh >prod/files/key; {APPLY} --files-only
+        for host in 1 2; do cp prod/n1/ledger /srv/machines/10.0.0.$host/etc/holdfast; done""")
+    assert "no machine that answers has the version of key" in refusal(machines, "holdfastctl pull other 10.0.0.1")
+    machines.sh("cp prod/files/key /srv/machines/10.0.0.2/etc/holdfast; mkdir -p ci/files new/files")
+    machines.sh("cp old ci/files/key; echo newer >new/files/key")
+    for directory, expected in ("other", "fresh"), ("ci", "fresh"), ("new", "newer"):
+        machines.sh(f"holdfastctl pull {directory} 10.0.0.1 >said; cat {directory}/files/key", expected)
+    machines.sh("! grep -e fresh -e $(echo fresh | sha256sum | cut -c-16) prod/operator/ledger")
 
 
 def interrupted(flags, files):
@@ -56,7 +116,8 @@ def test_a_second_operator(machines):
     machines.sh("echo y >answer; flock prod grep 'Give app' asked")  # apply locks its directory until it exits
     machines.sh("echo '  scrub-interval: 1h' >>other/cluster.yaml")
     assert "holdfastctl pull other 10.0.0.1" in refusal(machines, "holdfastctl apply --yes other")
-    machines.sh("holdfastctl pull other 10.0.0.1; grep scrub other/before-pull/cluster.yaml; holdfastctl apply --yes other")
+    machines.sh("holdfastctl pull other 10.0.0.1 | grep 'scrub-interval from (unset) to 1h'")
+    machines.sh("grep scrub other/cluster.yaml; holdfastctl apply --yes other")
     assert "revoked" in refusal(machines, "holdfastctl --context leaked --dial-timeout 5s --command-timeout 5s get a")
 
 
@@ -79,7 +140,7 @@ def test_pull_takes_no_trust_from_a_machine_that_lags_or_lies(machines):
         id=$(openssl x509 -in evil/ca.crt -noout -ext subjectKeyIdentifier | tail -n 1 | tr -d ' :')
         cd /srv/machines/10.0.0.1/etc/holdfast
         cat ~/evil/ca.crt >>ca.crt; echo "$(grep trusted ledger),$id" >>ledger
-        cp ~/stale/n1/backup.keys .; (head -n 1 ~/prod/n1/revoked.crl; tail -n +2 ~/stale/n1/revoked.crl) >revoked.crl
+        cp ~/stale/n1/backup.keys .; cp ~/stale/n1/revoked.crl .
         cd; holdfastctl pull stale 10.0.0.1 | grep 'obsolete.*recovery.key, standby.keys'
         holdfastctl apply --yes --files-only stale
         cmp prod/n1/ca.crt stale/n1/ca.crt; cmp prod/n1/backup.keys stale/n1/backup.keys
@@ -108,7 +169,7 @@ def test_data_is_not_put_at_risk(machines):
 
 def test_the_only_member_is_replaced_without_a_second_bootstrap(machines):
     create(machines, 1)
-    machines.sh(f"sed -i 's/n1: {{host: 10.0.0.1/n2: {{host: 10.0.0.2/' prod/cluster.yaml; {APPLY}")
+    machines.sh(f"sed -i 's/n1: {{host: 10.0.0.1/n2: {{host: 10.0.0.2/' prod/cluster.yaml; {APPLY} --remove n1")
     machines.sh("holdfastctl get greeting", "greeting\nhello")
 
 
@@ -116,10 +177,10 @@ def test_a_restore_on_new_machines(machines):
     create(machines, 1, backup="file:///srv/backup/prod")
     machines.sh("holdfastctl blame greeting", "… put …")
     machines.cut_power(HOSTS[0])
-    assert "restore it" in refusal(machines, f"sed -i s/10.0.0.1/10.0.0.2/ prod/cluster.yaml; {APPLY}")
+    assert "restore it" in refusal(machines, f"sed -i s/10.0.0.1/10.0.0.2/ prod/cluster.yaml; {APPLY} --remove n1")
     machines.sh("ssh 10.0.0.2 sudo holdfastctl restore --unit holdfast --keys - <prod/operator/recovery.key")
     machines.sh("holdfastctl get greeting", "greeting\nhello")
-    assert "revoke its certificates" in machines.sh(APPLY)
+    assert "revoke its certificates" in machines.sh(f"{APPLY} --remove n1")
 
 
 def test_the_work_of_a_spare_is_not_undone(machines):
@@ -127,4 +188,4 @@ def test_the_work_of_a_spare_is_not_undone(machines):
     machines.cut_power(HOSTS[2])
     wait_until(lambda: "n3" not in machines.sh("holdfastctl member list"), "the spare does not take over")
     assert "p4 is a member now" in refusal(machines, APPLY)
-    machines.sh(f"sed -i '/^  p4:/d; s/^  n3:.*/  p4: {{host: 10.0.0.4, zone: z3}}/' prod/cluster.yaml; {APPLY}")
+    machines.sh(f"sed -i '/^  p4:/d; s/^  n3:.*/  p4: {{host: 10.0.0.4, zone: z3}}/' prod/cluster.yaml; {APPLY} --remove n3")

@@ -34,6 +34,7 @@ def test_the_number_of_commands():
     set_up = steps_of("how-to/set-up-a-cluster.md")[:-1]
     assert command_count(set_up) == 2 and not set_up[-1].expected, "apply must exit with 0"
     assert [command_count([step]) for step in steps_of("how-to/change-the-members.md")] == [2, 2], "an edit, and apply"
+    assert command_count(steps_of("how-to/add-an-application.md")[:1]) == 2
     assert command_count(steps_of("how-to/replace-a-member.md")) == 2
     assert command_count(steps_of("how-to/rotate-the-ca-and-keys.md")) == 2 + 2
     # The last step of these only reads a key.

@@ -116,12 +116,12 @@ def test_a_new_machine_gets_the_settings_files_and_revocations(prod):
     assert apply("--revoke", "root") == ["root"]
     (prod / "files").mkdir()
     (prod / "files/key").write_bytes(b"\0\xff")
-    edit("standbys:\n", "standbys:\n  s1: {host: 10.1.0.1, log-outputs: [stderr, '/a, b'], quota-backend-bytes: ''}\n")
-    edit("settings:\n", "settings:\n  encryption-key: file:/etc/holdfast/key\n")
+    edit("standbys:\n", "standbys:\n  s1: {host: 10.1.0.1, cors: [a, '/a, b'], quota-backend-bytes: ''}\n")
+    edit("settings:\n", "settings:\n  encryption-key: credential:key\n")
     assert apply() == ["s1"]
     assert "revoked" in verify(first, machine="s1") and verify("prod/operator/root.crt", machine="s1") == "OK"
-    assert settings("s1")["encryption-key"] == "file:/etc/holdfast/key" and (prod / "s1/key").read_bytes() == b"\0\xff"
-    assert settings("s1")["log-outputs"] == ["stderr", "/a, b"] and "quota-backend-bytes" not in settings("s1")
+    assert settings("s1")["encryption-key"] == "credential:key" and (prod / "s1/key").read_bytes() == b"\0\xff"
+    assert settings("s1")["cors"] == ["a", "/a, b"] and "quota-backend-bytes" not in settings("s1")
     assert "AGE-SECRET" in (prod / "n1/backup.keys").read_text()
     assert settings("n1")["other-region-client-urls"] == "https://10.1.0.1:2379"
     context = yaml.safe_load((prod / "app/context.yaml").read_text())
@@ -132,7 +132,8 @@ def test_what_is_deleted_is_revoked(prod):
     app, n1 = shutil.copy("prod/app/client.crt", "."), shutil.copy("prod/n1/node.crt", ".")
     edit("  - app\n", "")
     edit("10.0.0.1", "10.0.0.4")
-    assert "--revoke n1" in ctl(*APPLY) and not (prod / "app").exists()
+    assert "--remove app" in refusal(*APPLY) and verify(app) == "OK"
+    assert "--revoke n1" in ctl(*APPLY, "--remove", "app") and not (prod / "app").exists()
     assert "revoked" in verify(app) and verify(n1) == "OK", "it may still be a member"
     assert apply("--revoke", "n1") == [] and "revoked" in verify(n1) and verify("prod/n1/node.crt") == "OK"
 
@@ -165,13 +166,13 @@ def test_a_rotation_of_the_backup_keys_drops_none(prod):
 
 
 @pytest.mark.parametrize("old, new, message", [
-    ("10.0.0.1", "'10.0.0.1:2380'", "cluster.yaml:7: invalid host"),
+    ("10.0.0.1", "'10.0.0.1:2380'", "cluster.yaml:6: invalid host"),
     ("10.0.0.1", "-oProxyCommand=x", "invalid host"),
     ("10.0.0.1", "db.example.com", "same host"),
     ("n1:", "../n1:", "invalid name"),
     ("n1:", "root:", "reserved"),
     ("n1:", "n2:", "appears twice"),
-    ("- app", "- n1", "in use"),
+    ("  - app\n", "  - n1\n", "in use"),
     ("host: 10.0.0.1, ", "", "needs a host"),
     ("  n1:", "n1:", "YAML"),
     ("zone: a", "force-new-cluster: true", "override.yaml"),
@@ -185,7 +186,6 @@ def test_a_rotation_of_the_backup_keys_drops_none(prod):
     ("zone: a", "audit-log: off", "n1: unsafe settings: audit-log"),
     ("settings:", "audit-log: syslog\nsettings:", "under settings"),
     ("it''s #1", "absent", "backup-repository"),
-    ("generation: 1", "", "generation"),
 ])
 def test_a_mistake_changes_nothing(prod, old, new, message):
     edit(old, new)
@@ -218,14 +218,27 @@ def test_no_key_file_is_named_like_the_choice_of_plaintext(repository):
     assert not contents()
 
 
-def test_an_outdated_description_is_refused(prod):
-    outdated = DESCRIPTION.read_text()
-    edit("24h", "1h")
+def test_an_edit_is_reverted_and_the_description_is_never_rewritten(prod):
+    first = DESCRIPTION.read_text()
+    for text, retention in (f"generation: 1\n{first}".replace("24h", "1h"), "1h"), (first, "24h"):
+        DESCRIPTION.write_text(text)
+        apply()
+        assert settings("n1")["auto-compaction-retention"] == retention and DESCRIPTION.read_text() == text
+
+
+def test_git_gets_no_secret(prod):
+    (prod / ".gitignore").write_text("!/README.md\n")
+    for name in "README.md", "aws.credentials":
+        (prod / name).write_text("text")
     apply()
-    edit("generation: 2", "generation: 1")  # as after an interruption
-    apply()
-    DESCRIPTION.write_text(outdated)
-    assert "holdfastctl pull prod" in refusal(*APPLY)
+    run(["sh", "-ec", "git init -q; git add prod"])
+    assert run(["git", "ls-files"]).stdout.split() == [b"prod/.gitignore", b"prod/README.md", b"prod/cluster.yaml"]
+
+
+def test_a_certificate_that_another_copy_has_is_not_issued_again(prod):
+    shutil.rmtree(prod / "app")
+    (prod / "operator/root.key").unlink()
+    assert apply() == [] and apply("--renew", "root,app") == ["app", "root"]
 
 
 @pytest.mark.parametrize("flags, message", [
@@ -251,6 +264,16 @@ def test_credentials_are_shared_and_tested_when_they_change(repository):
         assert "new options or credentials" in refusal(*APPLY)
     pathlib.Path("prod/files/backup.credentials").write_text(good)
     assert apply() == [], "the bucket is not needed otherwise"
+
+
+def test_credentials_and_keys_may_have_a_bom_and_crlf(repository):
+    pathlib.Path("aws").write_text("\ufeff[default]\r\naws_access_key_id = a\r\naws_secret_access_key = b\r\n")
+    with Bucket() as bucket:
+        ctl("init", "--out", "prod", *MEMBERS, "--backup", f"{bucket.url}&credentials=aws")
+    for name in "recovery.key", "members.keys", "ledger":
+        file = pathlib.Path("prod/operator", name)
+        file.write_text(file.read_text(), "utf-8-sig", newline="\r\n")
+    assert "includes the previous key" in ctl(*APPLY, "--rotate", "backup-keys")
 
 
 OPS = "[ops]\naws_access_key_id = a\naws_secret_access_key = b\n"
@@ -304,7 +327,7 @@ def test_apply_completes_a_url_that_is_added_later(shell):
     assert "Set backup-repository to" in ctl(*APPLY, "--dry-run") and contents() == before
     apply()
     url = f"s3://bucket/a?{shell}&ca=/etc/holdfast/backup.ca"
-    assert f'# s3://bucket/a is new\n  backup-repository: "{url}"' in DESCRIPTION.read_text()
+    assert DESCRIPTION.read_bytes() == before[DESCRIPTION]
     assert settings("n1")["backup-repository"] == url
     assert pathlib.Path("prod/n1/backup.ca").read_text() == pathlib.Path("s3.crt").read_text()
     assert "Nothing to change" in ctl(*APPLY)

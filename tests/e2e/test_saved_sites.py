@@ -173,8 +173,10 @@ def test_apply_keeps_the_keys_certificates_and_ledger(opened):
     operator = Operator(opened("operator"))
     credentials = ["*/*.crt", "*/*.key", "*/*.keys"]
     before = operator.files(*credentials)
-    operator.apply()
-    assert operator.files(*credentials) == before
+    description = operator.files("cluster.yaml")
+    said = operator.apply()
+    assert operator.files(*credentials) == before and operator.files("cluster.yaml") == description
+    assert "Record the changes" not in said, "the digest of a file with a generation must stay the same"
     assert (operator.prod / "operator/ledger").read_text().startswith(operator.ledger)
 
 

@@ -25,7 +25,7 @@ def is_supported():
 def as_tested(text):
     """Replaces the bucket, and answers the prompts."""
     text = re.sub(r"'s3://bucket/(\w+)\S*'", r"file:///srv/backup/\1", text)
-    return text.replace("holdfastctl apply prod", "holdfastctl apply --yes prod")
+    return text.replace("holdfastctl apply prod", "yes | holdfastctl apply prod")
 
 
 class Deployment:

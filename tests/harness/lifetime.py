@@ -21,10 +21,9 @@ def host(number):
     return f"10.0.0.{number}"
 
 
-class Lifetime:
+class Operator:
     def __init__(self, site):
         self.site = site
-        self.uninterrupted = set(STEPS)
 
     def sh(self, script):
         code, output = self.site.call(script)
@@ -38,6 +37,12 @@ class Lifetime:
 
     def edit(self, expression):
         self.sh(f"sed -i '{expression}' prod/cluster.yaml")
+
+
+class Lifetime(Operator):
+    def __init__(self, site):
+        super().__init__(site)
+        self.uninterrupted = set(STEPS)
 
     def apply(self, flags=""):
         """Kills the command and its ssh processes in the first step of a new kind, and repeats it."""
@@ -70,13 +75,12 @@ class Lifetime:
 
     def create(self):
         members = " ".join(f"--member n{n}={host(n)},zone=z{n}" for n in (1, 2, 3))
-        self.sh(f"""holdfastctl init {members} --client app --backup file:///srv/backup/prod --out prod
+        self.sh(f"""holdfastctl init {members} --backup file:///srv/backup/prod --out prod
             mkdir prod/files; openssl rand -hex 32 >prod/files/key
             echo '  encryption-key: file:/etc/holdfast/key' >>prod/cluster.yaml""")
+        self.edit("/^clients:/a\\  - app: {prefixes: [app/], access: readwrite, quota: 1GiB}")
         self.apply()
-        self.sh(f"""{CTL} role add app; {CTL} role grant-permission app readwrite app/ --prefix
-            {CTL} user add app --no-password; {CTL} user grant-role app app
-            touch acknowledged; ({LOAD}) >/dev/null 2>&1 </dev/null &""")
+        self.sh(f"touch acknowledged; ({LOAD}) >/dev/null 2>&1 </dev/null &")
 
     def change_members(self):
         self.sh("cp -r prod/operator leaked")
@@ -87,7 +91,8 @@ class Lifetime:
         assert self.is_refused("leaked/root.crt", "leaked/root.key", 4)
         self.fails(f"ssh {host(4)} sudo grep -rq -D skip a-secret /var/lib/holdfast")
         self.edit("/^  n4:/d")
-        self.apply()
+        assert "--remove n4" in self.fails("holdfastctl apply --yes prod")
+        self.apply("--remove n4")
         self.has_voters(1, 2, 3)
 
     def add_standbys(self):
@@ -100,7 +105,7 @@ class Lifetime:
         self.sh("cp -r prod/n3 lost")
         self.site.cut_power(host(3))
         self.edit(f"s/{host(3)},/{host(4)},/")
-        assert "signing key" in self.apply()
+        assert "signing key" in self.apply("--remove n3")
         self.site.boot(host(3))
         wait_until(lambda: "revoked" in self.site.call(f"ssh {host(3)} sudo journalctl -u holdfast -n 20")[1],
                    "the old machine does not try to return")
@@ -109,9 +114,45 @@ class Lifetime:
 
     def correct_a_setting(self):
         self.sh("echo '  audit-log: /no/such/directory/log' >>prod/cluster.yaml")
+        said = self.fails("holdfastctl apply --yes prod")
+        assert "/no/such/directory is missing" in said and "] Restart" not in said
+        self.edit(f"s|audit-log: .*|listen-metrics-urls: http://{host(99)}:2381|")
         assert self.fails("holdfastctl apply --yes prod").count("] Restart") == 1
-        self.edit("s|audit-log: .*|scrub-interval: 12h|")
+        self.edit("s|listen-metrics-urls: .*|scrub-interval: 2d|")
         self.apply()
+        self.edit("s/80%/2kB/")
+        said = self.fails("holdfastctl apply --yes prod")
+        assert said.count("] Restart") == 1 and "stopped after the change to s5" in said
+        self.edit("s/2kB/80%/")
+        self.apply()
+
+    def check_out(self):
+        """What a CI job does before it applies. It has neither root's nor the clients' keys."""
+        self.sh(f"""rm -rf ci; git clone -q repository ci; holdfastctl apply ci/prod --validate
+            mkdir ci/prod/operator; cp prod/operator/{{ca.key,recovery.key}} ci/prod/operator
+            holdfastctl pull ci/prod {host(1)}""")
+
+    def apply_from_git(self):
+        commit = "git -C repository add -A; git -C repository -c user.name=a -c user.email=a@b commit -qm edit"
+        files = f"ssh {host(2)} sudo \"sh -c 'stat -c %n%z /etc/holdfast/*'\""
+        self.sh(f"git init -q repository; cp -a prod repository; {commit}")
+        assert self.sh("git -C repository ls-files").split() == ["prod/.gitignore", "prod/cluster.yaml"]
+        before = self.sh(files)
+        self.check_out()
+        self.sh("holdfastctl apply ci/prod --check-drift")
+        assert "Nothing to change" in self.sh("holdfastctl apply --yes ci/prod") and self.sh(files) == before
+
+        self.sh(f"sed -i '/^clients:/a\\  - reader: {{prefixes: [app/], access: read}}' repository/prod/cluster.yaml; {commit}")
+        self.check_out()
+        assert "Create the user reader" in self.fails("holdfastctl apply ci/prod --check-drift")
+        assert self.sh("holdfastctl apply --yes ci/prod").count("Issue a certificate") == 1
+        assert self.sh("git -C ci status --porcelain") == ""
+        assert "a-secret" in self.sh("holdfastctl --context ci/prod/reader get app/secret")
+
+        assert "clients.reader" in self.sh(f"holdfastctl pull prod {host(1)}")
+        assert "--remove reader" in self.fails("holdfastctl apply --yes prod")
+        self.sh("cp ci/prod/cluster.yaml prod")
+        assert "Nothing to change" in self.apply()
 
     def rotate(self):
         self.sh("cp -r prod/app old-app; cp -r prod stale")
@@ -125,7 +166,7 @@ class Lifetime:
     def change_the_second_region(self):
         self.sh(f"{CTL} standby switch")
         self.edit("/^  s7:/d; /^  n2:/d")
-        self.apply()
+        self.apply("--remove s7,n2")
         self.has_voters(5, 6)
         self.edit(f"/^standbys:/a\\  s7: {{host: {host(7)}, zone: z7}}")
         self.edit(f"/^members:/a\\  n2: {{host: {host(2)}, zone: z2}}")
@@ -163,6 +204,7 @@ class Lifetime:
         self.add_standbys()
         self.replace_a_dead_member()
         self.correct_a_setting()
+        self.apply_from_git()
         self.rotate()
         self.change_the_second_region()
         self.renew_without_a_quorum()

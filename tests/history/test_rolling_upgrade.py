@@ -148,7 +148,9 @@ def test_upgrade_roll_back_and_finish(regions):
     regions.rolling_restart_with(BUILD)
     assert "you can still roll back" in regions.sh(f"{CTL} upgrade")
     regions.undo_a_deletion()
-    regions.sh(f"holdfastctl apply --yes prod; {CTL} backup now")
+    regions.sh("grep ^generation: prod/cluster.yaml; cp prod/cluster.yaml written-by-rc2")
+    assert "Issue" not in regions.sh(f"holdfastctl apply --yes prod; {CTL} backup now")
+    regions.sh("cmp prod/cluster.yaml written-by-rc2; holdfastctl apply prod --check-drift")
 
     regions.rolling_restart_with(OLD.directory)
     regions.sh(f"holdfastctl apply --yes prod; {CTL} backup verify --replay; {CTL} backup drill")

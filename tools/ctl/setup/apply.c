@@ -1,12 +1,14 @@
 /* apply: brings a cluster and its machines into line with cluster.yaml.
  *
- *   1. Lock the machines, and refuse a directory that is out of date (ledger.h).
- *   2. Generate the files in memory (deployment.h), and gather the facts (observe.c).
- *   3. Make a plan (plan.h), and have the operator confirm it.
- *   4. Write the directory, copy the ledger to the machines, and take the steps (steps.c).
- *   5. Repeat from the facts until nothing is left to do, and run `doctor`.
+ *   1. Validate each machine's configuration (validate.c).
+ *   2. Lock the machines, and refuse a directory that is out of date (ledger.h).
+ *   3. Generate the files in memory (deployment.h), and gather the facts (observe.c).
+ *   4. Make a plan (plan.h, applications.c), and have the operator confirm it.
+ *   5. Write the directory, copy the ledger to the machines, and take the steps (steps.c). Stop if
+ *      one of them harms the cluster (gate.c).
+ *   6. Repeat from the facts until nothing is left to do, and run `doctor`.
  *
- * Nothing changes before step 4. An interruption after that leaves a state from which the next run
+ * Nothing changes before step 5. An interruption after that leaves a state from which the next run
  * plans as usual. */
 #include "tools/ctl/setup/apply.h"
 
@@ -31,6 +33,14 @@ static const struct flag files_only_flag =
     FLAG("files-only", FLAG_BOOL, "false", "only generate the files, for configuration management");
 static const struct flag dry_run_flag =
     FLAG("dry-run", FLAG_BOOL, "false", "print the plan, without writing anything");
+static const struct flag validate_flag =
+    FLAG("validate", FLAG_BOOL, "false", "only check cluster.yaml, without secrets or ssh");
+static const struct flag drift_flag =
+    FLAG("check-drift", FLAG_BOOL, "false", "like --dry-run, but fail unless the cluster matches");
+static const struct flag remove_flag =
+    FLAG("remove", FLAG_TEXT, "", "with --yes, the machines and clients that the plan may remove");
+static const struct flag ignore_flag =
+    FLAG("ignore", FLAG_TEXT, "", "checks of `doctor` whose failure does not stop the rollout");
 static const struct flag timeout_flag =
     FLAG("timeout", FLAG_DURATION, "5m", "how long to wait for a node to start and catch up",
          .max = CTL_TIMEOUT_MS_MAX);
@@ -71,6 +81,10 @@ static bool name_revoke(struct apply *a, const char *name)
     }
     if (has_retired)
         return true;
+    if (d->description.has_outside_ca)
+        return error_set(d->error,
+                         "--revoke: another tool manages the certificates, since " DESCRIPTION_FILE
+                         " sets cert-file; revoke them there");
     const struct machine *m = description_find(&d->description, name);
     authority_revoke(d, name, m ? m->host : "");
     return is_certified(d, name) ||
@@ -85,6 +99,10 @@ static bool flags_check(const struct apply *a)
 {
     const struct deployment *d = &a->deployment;
     const char *rotations = str_join(flag_of(a, &rotate_flag), ",", flag_of(a, &finish_flag));
+    if (d->description.has_outside_ca &&
+        (str_list_has(rotations, "ca") || flag_of(a, &renew_flag)[0] != '\0'))
+        return error_set(d->error, "another tool manages the certificates, since " DESCRIPTION_FILE
+                                   " sets cert-file; renew or rotate them there");
     for (const char *name; (name = str_next(&rotations, ',')) != NULL;) {
         if (!str_list_has("ca,backup-keys", name))
             return error_set(d->error,
@@ -100,6 +118,31 @@ static bool flags_check(const struct apply *a)
                              "certificate is named root",
                              name);
     return true;
+}
+
+/* An outdated cluster.yaml cannot be told from an edit, and unattended, nobody reads the plan. */
+static bool removals_check(const struct apply *a)
+{
+    const struct deployment *d = &a->deployment;
+    const char *named = str_join(flag_of(a, &remove_flag), ",", flag_of(a, &revoke_flag));
+    const char *removed = deployment_removed_clients(d), *unnamed = "";
+    if (d->is_dry || !ctl_flag_bool(&a->ctl.args, &ctl_yes_flag))
+        return true;
+    for (const char *rest = ledger_owned(&d->ledger, "user"), *name; (name = str_next(&rest, ','));)
+        if (!clients_find(d->description.applications, name) &&
+            !ctl_flag_bool(&a->ctl.args, &files_only_flag))
+            removed = str_join(removed, ",", name);
+    for (size_t i = 0; i < a->facts.count; i++)
+        if (!a->facts.machines[i].is_listed)
+            removed = str_join(removed, ",", a->facts.machines[i].name);
+    for (const char *name; (name = str_next(&removed, ',')) != nullptr;)
+        if (!str_list_has(named, name) && !str_list_has(unnamed, name))
+            unnamed = str_join(unnamed, ",", name);
+    return unnamed[0] == '\0' ||
+           error_set(d->error,
+                     "the plan would remove or replace %s. If you mean that, add --remove %s. "
+                     "Otherwise " DESCRIPTION_FILE " is outdated, and `holdfastctl pull` shows how",
+                     unnamed, str_join(flag_of(a, &remove_flag), ",", unnamed));
 }
 
 /* A rotation may be finished only once every machine has the file that began it. */
@@ -127,6 +170,8 @@ static bool requests_take(struct apply *a)
     struct deployment *d = &a->deployment;
     const char *rotates = flag_of(a, &rotate_flag);
     const char *finishes = flag_of(a, &finish_flag);
+    if (!removals_check(a))
+        return false;
     for (const char *rest = flag_of(a, &revoke_flag), *name; (name = str_next(&rest, ',')) != NULL;)
         if (!name_revoke(a, name))
             return false;
@@ -159,6 +204,14 @@ static void plan_print(struct apply *a)
         printf("%3zu. %s\n", i + 1, steps_describe(a, &a->plan.steps[i]));
         output_text(o, NULL, steps_describe(a, &a->plan.steps[i]));
     }
+    if (a->application_changes)
+        puts("For the applications:");
+    for (const struct application_change *c = a->application_changes; c; c = c->next) {
+        if (c->text == nullptr)
+            continue;
+        printf("   - %s\n", c->text);
+        output_text(o, NULL, c->text);
+    }
     if (error_is_set(&a->plan.obstacle) && !a->facts.has_cluster)
         puts("No leader responds to your current certificate yet, so a second plan may follow.");
     else if (error_is_set(&a->plan.obstacle))
@@ -176,41 +229,76 @@ static bool plan_carry_out(struct apply *a)
 {
     if (!plan_confirm(a) || !steps_record(a, true))
         return false;
+    gate_begin(a);
     for (size_t i = 0; i < a->plan.count; i++) {
+        if (!gate_pass(a, &a->plan.steps[i]))
+            return false;
         printf("%s[%zu/%zu] %s\n", i == 0 ? "\n" : "", i + 1, a->plan.count,
                steps_describe(a, &a->plan.steps[i]));
         fflush(stdout);
         if (!steps_take(a, &a->plan.steps[i]))
             return false;
+        gate_note(a, &a->plan.steps[i]);
     }
-    return true;
+    return a->application_changes == nullptr || applications_change(a);
+}
+
+/* A new comment in the file is no drift. */
+static bool drift_check(const struct apply *a)
+{
+    const struct deployment *d = &a->deployment;
+    bool has_notes = d->notes[0] != '\0' && !str_equal(d->notes, DEPLOYMENT_EDIT_NOTE "\n");
+    return !ctl_flag_bool(&a->ctl.args, &drift_flag) ||
+           (!has_notes && a->plan.count == 0 && !a->application_changes && !a->has_override &&
+            !error_is_set(&a->plan.obstacle)) ||
+           error_set(d->error, "the cluster differs from " DESCRIPTION_FILE "%s",
+                     a->has_override ? ", and a machine has an " DEPLOYMENT_OVERRIDE_FILE : "");
 }
 
 static bool cluster_converge(struct apply *a)
 {
     struct deployment *d = &a->deployment;
-    bool is_dry = ctl_flag_bool(&a->ctl.args, &dry_run_flag);
+    bool is_dry = d->is_dry;
     for (int round = 0; round < ROUNDS_MAX; round++) {
         if (!observe(a))
             return false;
         plan_changes(&a->facts, &a->plan);
-        bool is_done = a->plan.is_refused || (a->plan.count == 0 && d->notes[0] == '\0');
+        if (!applications_plan(a))
+            return false;
+        bool is_done = a->plan.is_refused ||
+                       (a->plan.count == 0 && d->notes[0] == '\0' && !a->application_changes);
         if (is_done && !a->plan.is_refused && !is_dry && !steps_record(a, false))
             return false;
         if (is_done && error_is_set(&a->plan.obstacle))
             return error_set(d->error, "%s", a->plan.obstacle.message);
         if (is_done) {
             puts(round == 0 ? "Nothing to change." : "Done.");
-            return true;
+            return is_dry ? drift_check(a) : gate_end(a);
         }
         plan_print(a);
         if (is_dry)
-            return true;
+            return drift_check(a);
         if (!plan_carry_out(a))
             return false;
     }
     return error_set(d->error,
                      "the machines keep changing; is something else managing their files?");
+}
+
+/* Describes the new values, by comparing each machine's configuration with that on disk. */
+static void settings_note(struct deployment *d)
+{
+    struct files saved = { .dir = d->files.dir };
+    for (size_t i = 0; i < d->description.machine_count; i++) {
+        const char *machine = d->description.machines[i].name, *changes = "";
+        const char *name = str_format("%s/" CONTEXT_NODE_FILE, machine);
+        const char *before = files_text(&saved, name), *after = files_text(&d->files, name);
+        for (const char *rest = before ? setting_keys_changed(before, after) : "", *key;
+             (key = str_next(&rest, ','));)
+            changes = str_join(changes, ", ", setting_change(key, before, after));
+        if (changes[0] != '\0')
+            deployment_note(d, str_format("On %s, change %s", machine, changes));
+    }
 }
 
 static bool files_only(struct apply *a)
@@ -228,40 +316,77 @@ static bool files_only(struct apply *a)
         puts("Nothing to change.");
         return true;
     }
+    if (d->description.applications)
+        deployment_advise(d, "--files-only changes no users, roles or quotas.");
+    settings_note(d);
     for (size_t i = 0; i < d->description.machine_count; i++)
         updated = str_join(updated, ", ", d->description.machines[i].name);
     deployment_note(
         d,
         str_format("Update the directories %s, for " CONTEXT_NODE_DIR " on each machine", updated));
     plan_print(a);
-    return ctl_flag_bool(&a->ctl.args, &dry_run_flag) ||
-           (plan_confirm(a) && deployment_commit(d, true));
+    return d->is_dry || (plan_confirm(a) && deployment_commit(d, true));
 }
 
 /* ---- the command ---- */
 
 /* The files need not exist yet: each request reads them again. */
-static void context_use(struct apply *a)
+static bool context_use(struct apply *a)
 {
-    const struct deployment *d = &a->deployment;
+    struct deployment *d = &a->deployment;
     struct ctl_args *args = &a->ctl.args;
+    const char *cert = files_path(&d->files, "operator/root.crt");
+    const char *key = files_path(&d->files, "operator/root.key");
+    struct tls_pair session = {};
+    if (d->description.has_outside_ca
+            ? !outside_ca_check(d, a->remotes)
+            : !ctl_flag_is_given(args, &ctl_cert_flag) && !authority_session(d, &session))
+        return false;
+    if (session.cert.data && (files_in_memory(session.cert, &cert, d->error) < 0 ||
+                              files_in_memory(session.key, &key, d->error) < 0))
+        return false;
     ctl_flag_default(args, &ctl_cacert_flag, files_path(&d->files, "operator/" DEPLOYMENT_CA_FILE));
-    ctl_flag_default(args, &ctl_cert_flag, files_path(&d->files, "operator/root.crt"));
-    ctl_flag_default(args, &ctl_key_flag, files_path(&d->files, "operator/root.key"));
+    ctl_flag_default(args, &ctl_cert_flag, cert);
+    ctl_flag_default(args, &ctl_key_flag, key);
     ctl_flag_default(args, &source_keys_flag, files_path(&d->files, "operator/recovery.key"));
+    return true;
 }
 
 static bool cluster_examine(struct apply *a)
 {
-    const char *standbys = "";
-    for (size_t i = 0; i < a->facts.count; i++)
-        if (a->facts.machines[i].role != a->plan.primary && a->facts.machines[i].role != ROLE_SPARE)
-            standbys = str_join(standbys, ",", str_of(a->client_urls[i]));
-    ctl_flag_default(&a->ctl.args, &ctl_standby_endpoints_flag, standbys);
+    ctl_flag_default(&a->ctl.args, &ctl_standby_endpoints_flag, observe_standbys(a, false));
     putchar('\n');
     return doctor_check_change(&a->ctl) ||
            error_set(a->deployment.error,
                      "the cluster matches its description, but fails a check above");
+}
+
+static void unchecked_print(const char *paths)
+{
+    if (paths[0] != '\0')
+        printf("These files are not here, and were not checked: %s\n",
+               TERMINAL_TEXT(str_replace(paths, ",", ", ")));
+}
+
+static enum ctl_exit description_validate(struct ctl *ctl, struct deployment *d)
+{
+    const char *unchecked = "";
+    if (!deployment_read_description(d) || !validate_all(d, &unchecked))
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", d->error->message);
+    printf("%s is valid.\n", files_path(&d->files, DESCRIPTION_FILE));
+    unchecked_print(unchecked);
+    fputs(d->advice, stdout);
+    return CTL_EXIT_SUCCESS;
+}
+
+/* The second validation has the keys that were generated. */
+static bool local_run(struct apply *a)
+{
+    const char *unchecked = "";
+    if (!requests_take(a) || !validate_all(&a->deployment, &unchecked))
+        return false;
+    unchecked_print(unchecked);
+    return files_only(a);
 }
 
 static enum ctl_exit apply_run(struct ctl *ctl)
@@ -270,26 +395,36 @@ static enum ctl_exit apply_run(struct ctl *ctl)
     static struct error error;
     struct deployment *d = &a.deployment;
     bool is_local = ctl_flag_bool(&ctl->args, &files_only_flag);
-    bool is_dry = ctl_flag_bool(&ctl->args, &dry_run_flag);
+    bool checks_drift = ctl_flag_bool(&ctl->args, &drift_flag);
+    bool validates = ctl_flag_bool(&ctl->args, &validate_flag);
+    bool is_dry = ctl_flag_bool(&ctl->args, &dry_run_flag) || checks_drift;
     if (ctl->args.argument_count != 1)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
                                  "apply takes the directory that `holdfastctl init` wrote");
+    if (checks_drift && (is_local || validates))
+        return ctl_report_format(
+            ctl, CTL_EXIT_BAD_ARGS,
+            "--check-drift asks the machines, so it excludes --files-only and --validate");
     a.ctl = *ctl;
+    a.changed_keys = "";
+    a.gate.ignored = flag_of(&a, &ignore_flag);
     a.timeout_ms = ctl_flag_ms(&ctl->args, &timeout_flag);
     a.facts.rejoins = ctl_flag_bool(&ctl->args, &rejoin_flag);
     if (!deployment_open(d, ctl_argument(ctl, 0), &error))
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", error.message);
     d->is_dry = is_dry;
+    if (validates)
+        return description_validate(ctl, d);
     if (rc1_operator_dir_is_old(d))
         return rc1_operator_dir_adopt(d)
                    ? CTL_EXIT_SUCCESS
                    : ctl_report_format(ctl, CTL_EXIT_ERROR, "%s", error.message);
-    if (!deployment_read(d) || !deployment_check_settings(d) || !flags_check(&a))
+    if (!deployment_read(d) || !validate_all(d, nullptr) || !flags_check(&a))
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", error.message);
-    context_use(&a);
     output_list(ctl->result, "changes");
-    bool ok = is_local ? requests_take(&a) && files_only(&a)
-                       : observe_connect(&a) && requests_take(&a) && cluster_converge(&a);
+    bool ok = is_local ? local_run(&a)
+                       : observe_connect(&a) && requests_take(&a) && context_use(&a) &&
+                             cluster_converge(&a);
     output_close(ctl->result);
     for (size_t i = 0; i < PLAN_MACHINES_MAX; i++)
         remote_close(&a.remotes[i]);
@@ -306,16 +441,19 @@ const struct ctl_command ctl_apply_command = {
     .details =
         "Prints a plan, asks, and carries it out with `ssh HOST sudo`. It copies files, starts\n"
         "services, adds, replaces and removes members and standbys, restarts nodes one at a\n"
-        "time, and renews certificates that are past half their life. It ends with `doctor`.\n"
-        "It never deletes data, restores or fails over. If it stops or is interrupted,\n"
-        "repeat it.",
+        "time, renews certificates that are past half their life, and gives applications their\n"
+        "users, roles and quotas. It stops if a check fails after a node's change, and ends with\n"
+        "`doctor`. It never deletes data, restores or fails over, and never changes cluster.yaml.\n"
+        "If it is interrupted, repeat it.",
     .examples = "holdfastctl apply prod\n"
+                "holdfastctl apply prod --validate\n"
+                "holdfastctl apply prod --yes --remove n4\n"
                 "holdfastctl apply prod --revoke app\n"
                 "holdfastctl apply prod --rotate ca",
     .is_action = true,
     .ignores_context = true,
     .run = apply_run,
-    .flags =
-        CTL_COMMAND_FLAGS(&ctl_yes_flag, &dry_run_flag, &renew_flag, &revoke_flag, &rotate_flag,
-                          &finish_flag, &rejoin_flag, &files_only_flag, &timeout_flag),
+    .flags = CTL_COMMAND_FLAGS(&ctl_yes_flag, &remove_flag, &dry_run_flag, &validate_flag,
+                               &drift_flag, &ignore_flag, &renew_flag, &revoke_flag, &rotate_flag,
+                               &finish_flag, &rejoin_flag, &files_only_flag, &timeout_flag),
 };

@@ -14,15 +14,36 @@ enum {
     RELOAD_MS = 3 * TLS_REFRESH_MS, /* a node that is running has loaded a new TLS file by then */
 };
 
+/* A request that changes a user, a role or a quota. */
+struct application_change {
+    const char *text;                   /* NULL: it is part of the previous one */
+    const struct client_method *method; /* NULL: ctl_quota_set */
+    const ProtobufCMessage *request;
+    struct application_change *next;
+};
+
+/* The lists are comma-separated names of checks. */
+struct gate {
+    const char *ignored;   /* by the operator */
+    const char *exempt;    /* those, and what the plan itself upsets */
+    const char *tolerated; /* what had failed before the rollout; NULL: there was no cluster yet */
+    uint64_t pending;      /* the machines that have changed since the gate was last passed */
+};
+
 struct apply {
     struct ctl ctl; /* with the operator's context, and the members as its endpoints */
     struct deployment deployment;
     struct plan_facts facts;
     struct apply_plan plan;
+    struct application_change *application_changes; /* they follow the plan's steps */
+    struct gate gate;
+    const char *changed_keys; /* comma-separated: all settings and files that the run changes */
+    bool has_override;        /* on any machine */
     uint64_t timeout_ms; /* for one node to come up */
     /* By position in the facts, where the listed machines come first. */
     struct remote remotes[PLAN_MACHINES_MAX];
-    const char *differences[PLAN_MACHINES_MAX]; /* the settings and files that need a restart */
+    const char *differences[PLAN_MACHINES_MAX];  /* what needs a restart, for the operator */
+    const char *machine_keys[PLAN_MACHINES_MAX]; /* its part of changed_keys */
     struct slice client_urls[PLAN_MACHINES_MAX];
 };
 
@@ -47,6 +68,9 @@ const Holdfastpb__MemberState *observe_member(const Holdfastpb__ClusterStateResp
                                               const struct plan_machine *m);
 bool observe_has_spare(const Holdfastpb__ClusterStateResponse *state, const struct plan_machine *m);
 
+/* Returns the comma-separated client URLs of the standbys. */
+const char *observe_standbys(const struct apply *a, bool only_if_up);
+
 /* Returns `ctl` with only that machine as its endpoint. Valid until the next call. */
 const struct ctl *observe_node(struct apply *a, const struct plan_machine *m);
 
@@ -62,5 +86,27 @@ const char *steps_describe(const struct apply *a, const struct plan_step *step);
 bool steps_record(struct apply *a, bool is_applied) MUST_USE;
 
 bool steps_take(struct apply *a, const struct plan_step *step) MUST_USE;
+
+/* ---- gate.c ---- */
+
+/* Notes what has failed already. Call it before the steps of each plan. */
+void gate_begin(struct apply *a);
+
+/* Fails if the steps so far have caused a failure, and the next would take the rollout further. */
+bool gate_pass(struct apply *a, const struct plan_step *next) MUST_USE;
+void gate_note(struct apply *a, const struct plan_step *taken);
+
+/* Returns the contents of DEPLOYMENT_ROLLOUT_FILE, for a machine that is being restarted. */
+const char *gate_record(const struct apply *a, const struct plan_machine *m);
+
+/* Ends all trials, once the cluster matches its description. */
+bool gate_end(struct apply *a) MUST_USE;
+
+/* ---- applications.c ---- */
+
+/* Fills in application_changes, after the plan, and may give that an obstacle. Fails if an
+ * application has the name of a user or role that `apply` did not create. */
+bool applications_plan(struct apply *a) MUST_USE;
+bool applications_change(struct apply *a) MUST_USE;
 
 #endif

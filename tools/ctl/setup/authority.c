@@ -6,9 +6,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "backup/restore/time_spec.h"
 #include "base/checksum.h"
 #include "base/escape.h"
-#include "rpc/wire/tls_issue.h"
+#include "rpc/wire/tls_verify.h"
 #include "tools/ctl/setup/deployment.h"
 
 #define CA_CERT "operator/" DEPLOYMENT_CA_FILE
@@ -189,6 +190,16 @@ bool authority_finish(struct deployment *d)
 
 /* ---- certificates ---- */
 
+static bool is_aging(int64_t from_s, int64_t until_s)
+{
+    return ledger_now_s() - from_s > (until_s - from_s) / 2;
+}
+
+static bool is_renewed(const struct deployment *d, const char *name)
+{
+    return str_list_has(d->renewals, name) || str_list_has(d->renewals, "all");
+}
+
 /* Returns why the pair must be replaced, or NULL. */
 static const char *why_replaced(struct deployment *d, const struct bundle *b, struct tls_pair pair,
                                 const char *name, const char *hosts)
@@ -206,11 +217,49 @@ static const char *why_replaced(struct deployment *d, const struct bundle *b, st
     const struct tls_identity *ca = bundle_find(b, issued->fields[3]);
     if (!ca || ca->until_s <= now_s || (hosts[0] == '\0' && ca != &b->cas[0]))
         return ", from the new CA";
-    if (str_list_has(d->renewals, name) || str_list_has(d->renewals, "all") ||
-        cert.until_s <= now_s)
+    if (is_renewed(d, name) || cert.until_s <= now_s)
         return ", to renew it";
-    bool is_aging = now_s - cert.from_s > (cert.until_s - cert.from_s) / 2;
-    return is_aging && can_sign(ca) ? ", whose current one is past half its life" : NULL;
+    return is_aging(cert.from_s, cert.until_s) && can_sign(ca)
+               ? ", whose current one is past half its life"
+               : NULL;
+}
+
+/* Whether the client's latest certificate needs no replacement, but is not the one in this
+ * directory. Another would be of no use to the client, and each new checkout would add one. */
+static bool is_held_elsewhere(const struct deployment *d, const struct bundle *b,
+                              struct tls_pair pair, const char *name)
+{
+    const struct ledger_event *e = ledger_find(d->ledger.first, LEDGER_ISSUED, name, "");
+    struct tls_identity own;
+    uint64_t from_ms, until_ms;
+    if (!e || b->count == 0 || is_renewed(d, name) || !str_equal(e->fields[3], b->cas[0].key_id) ||
+        ledger_find_fields(e, LEDGER_REVOKED, e->fields) ||
+        (tls_identify(pair, &own) && own.key.size > 0 && str_equal(own.serial, e->fields[2])))
+        return false;
+    return !can_sign(&b->cas[0]) ||
+           (time_spec_parse_start(str_next(&(const char *){ e->line }, ' '), 0, &from_ms) &&
+            time_spec_parse_start(e->fields[4], 0, &until_ms) &&
+            !is_aging((int64_t)(from_ms / 1000), (int64_t)(until_ms / 1000)));
+}
+
+bool authority_session(struct deployment *d, struct tls_pair *ret_pair)
+{
+    const struct bundle b = bundle_read(d);
+    const struct tls_pair own = { files_get(&d->files, "operator/root.crt"),
+                                  files_get(&d->files, "operator/root.key") };
+    *ret_pair = (struct tls_pair){};
+    if (!why_replaced(d, &b, own, "root", ""))
+        return true;
+    if (b.count == 0 || !can_sign(&b.cas[0]))
+        return (own.cert.data && own.key.data) ||
+               error_set(d->error,
+                         "%.300s has neither root.crt and root.key, nor the current ca.key; copy "
+                         "them there. If they are lost, pass --rotate ca",
+                         files_path(&d->files, "operator"));
+    const struct tls_issue request = {
+        TLS_FOR_CLIENT, "root", "", .days = 1, { b.cas[0].text, b.cas[0].key }
+    };
+    return pair_issue(d, &request, ret_pair);
 }
 
 bool authority_certify(struct deployment *d, const char *stem, const char *name, const char *hosts)
@@ -223,6 +272,14 @@ bool authority_certify(struct deployment *d, const char *stem, const char *name,
     bool is_node = hosts[0] != '\0';
     if (why == NULL)
         return true;
+    if (!is_node && is_held_elsewhere(d, &b, pair, name)) {
+        if (pair.cert.data || str_equal(name, "root"))
+            deployment_advise(d,
+                              str_format("The current certificate of %s is in another copy of this "
+                                         "directory. For one of\nyour own, pass --renew %s.",
+                                         name, name));
+        return true;
+    }
     const struct tls_identity *ca = &b.cas[0];
     if (is_node && b.count > 1 && can_sign(&b.cas[b.count - 1]))
         ca = &b.cas[b.count - 1];
@@ -238,12 +295,10 @@ bool authority_certify(struct deployment *d, const char *stem, const char *name,
         return false;
     if (!is_node && !str_equal(name, "root"))
         deployment_advise(
-            d,
-            ledger_find(d->ledger.first, LEDGER_ISSUED, name, "")
-                ? str_format("Give %s its new files from %s.", name, files_path(&d->files, name))
-                : str_format("The client %s needs the files in %s, and a user of that name with a\n"
-                             "role: see docs/how-to/add-an-application.md.",
-                             name, files_path(&d->files, name)));
+            d, ledger_find(d->ledger.first, LEDGER_ISSUED, name, "")
+                   ? str_format("Give %s its new files from %s.", name, files_path(&d->files, name))
+                   : str_format("The client %s needs the files in %s.", name,
+                                files_path(&d->files, name)));
     ledger_add(&d->ledger, LEDGER_ISSUED, name, hosts, cert.serial, ca->key_id,
                ledger_time(cert.until_s));
     files_put(&d->files, key_file, pair.key, is_node ? 0640 : 0600);
@@ -253,6 +308,16 @@ bool authority_certify(struct deployment *d, const char *stem, const char *name,
 }
 
 /* ---- revocation ---- */
+
+bool authority_has_revoked(const struct deployment *d, struct slice bundle)
+{
+    const struct bundle b = bundle_of(bundle, (struct slice){});
+    for (size_t i = 0; i < b.count; i++)
+        if (ledger_find(d->ledger.first, LEDGER_REVOKED, nullptr, nullptr, nullptr,
+                        b.cas[i].key_id))
+            return true;
+    return false;
+}
 
 size_t authority_revoke(struct deployment *d, const char *name, const char *host)
 {
@@ -272,12 +337,16 @@ size_t authority_revoke(struct deployment *d, const char *name, const char *host
 }
 
 /* Nodes compare only serial numbers, so the current CA lists those of the earlier ones too. It
- * needs no key that may be lost, and the list only grows. A line before it identifies its contents,
- * so that it is signed again only if they change. */
+ * needs no key that may be lost, and the list only grows. It is signed again only if its contents
+ * change. */
 bool authority_update(struct deployment *d)
 {
     const struct bundle b = bundle_read(d);
     const char *serials = "";
+    if (trusted_ids(d)[0] == '\0')
+        return error_set(
+            d->error,
+            "this cluster has no CA of its own; put cert-file, key-file and trusted-ca-file back");
     if (b.count == 0)
         return error_set(d->error, "%.300s lacks the current CA; run `holdfastctl pull %s HOST`",
                          files_path(&d->files, CA_CERT), SHELL_WORD(d->files.dir));
@@ -285,14 +354,11 @@ bool authority_update(struct deployment *d)
     for (const struct ledger_event *e = d->ledger.first; e; e = e->next)
         if (e->kind == LEDGER_REVOKED && !str_list_has(serials, e->fields[2]))
             serials = str_join(serials, ",", e->fields[2]);
-    const char *title = str_format("# CA %s, contents %016" PRIx64 "\n", b.cas[0].key_id,
-                                   checksum(slice_of_text(serials), 0));
-    if (slice_has_prefix(files_get(&d->files, CRL), slice_of_text(title)))
+    if (tls_verify_crl(files_get(&d->files, CRL), b.cas[0].text, serials))
         return true;
     if (b.cas[0].key.size == 0)
         return signer_is_missing(d);
     struct buffer crl = buffer_growable(FILES_BYTES_MAX);
-    buffer_add_text(&crl, title);
     bool ok =
         tls_issue_crl((struct tls_pair){ b.cas[0].text, b.cas[0].key }, serials, &crl, d->error);
     if (ok)

@@ -1,16 +1,16 @@
 #include "tools/ctl/setup/context.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <unistd.h>
-#include <yaml.h>
 
 #include "backup/repository/portable.h"
 #include "server/daemon/options.h"
 #include "tools/ctl/backup/new_member.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/region.h"
+#include "tools/ctl/setup/document.h"
+#include "tools/ctl/setup/files.h"
 
 static const struct {
     const struct flag *flag;
@@ -58,67 +58,35 @@ static bool value_set(struct context *c, enum context_key key, const char *dir, 
     return ok;
 }
 
-static bool entry_read(struct context *c, const char *dir, const yaml_node_t *key,
-                       const yaml_node_t *value, struct error *error)
+static bool entry_read(struct document *doc, const char *name, const yaml_node_t *value,
+                       void *owner)
 {
-    if (key->type != YAML_SCALAR_NODE || value->type != YAML_SCALAR_NODE)
+    const struct files *dir = doc->context;
+    struct error *error = doc->error;
+    const char *text = document_scalar(doc, value);
+    if (text == nullptr)
         return error_set(error, "expected \"name: value\"; separate endpoints with commas");
-    const char *name = (const char *)key->data.scalar.value;
     for (enum context_key k = 0; k < CONTEXT_KEY_COUNT; k++)
         if (strcmp(name, keys[k].flag->name) == 0)
-            return value_set(c, k, dir, (const char *)value->data.scalar.value) ||
-                   error_set(error, "the value is too long");
+            return value_set(owner, k, dir->dir, text) || error_set(error, "the value is too long");
     error_set(error, "unknown key \"%.60s\"; the keys are", name);
     for (enum context_key k = 0; k < CONTEXT_KEY_COUNT; k++)
         error_append(error, "%s %s", k > 0 ? "," : "", keys[k].flag->name);
     return false;
 }
 
-static bool document_read(struct context *c, const char *dir, yaml_document_t *document,
-                          struct error *error)
-{
-    const yaml_node_t *root = yaml_document_get_root_node(document);
-    if (root == NULL || root->type != YAML_MAPPING_NODE)
-        return error_set(error, "expected lines such as \"endpoints: 10.0.0.1:2379\"");
-    for (const yaml_node_pair_t *pair = root->data.mapping.pairs.start;
-         pair < root->data.mapping.pairs.top; pair++) {
-        const yaml_node_t *key = yaml_document_get_node(document, pair->key);
-        if (!entry_read(c, dir, key, yaml_document_get_node(document, pair->value), error))
-            return error_wrap(error, "line %zu", key->start_mark.line + 1);
-    }
-    return true;
-}
-
-static bool file_read(struct context *c, const char *dir, FILE *file, struct error *error)
-{
-    yaml_parser_t parser;
-    yaml_document_t document;
-    if (!yaml_parser_initialize(&parser))
-        return error_set(error, "out of memory");
-    yaml_parser_set_input_file(&parser, file);
-    bool ok = yaml_parser_load(&parser, &document);
-    if (ok) {
-        ok = document_read(c, dir, &document, error);
-        yaml_document_delete(&document);
-    } else {
-        error_set(error, "line %zu: %s", parser.problem_mark.line + 1,
-                  parser.problem ? parser.problem : "out of memory");
-    }
-    yaml_parser_delete(&parser);
-    return ok;
-}
-
 bool context_read(const char *dir, struct context *ret_context, struct ctl_error *ret_error)
 {
-    char path[PATH_MAX];
+    struct files files = { .dir = dir[0] != '\0' ? dir : "/" };
     struct error why;
+    struct document doc = { .context = &files, .error = &why };
+    const struct slice text = files_get(&files, CONTEXT_FILE);
     memset(ret_context, 0, sizeof *ret_context);
-    FILE *file = file_find(dir, CONTEXT_FILE, path) ? fopen(path, "re") : NULL;
-    bool ok =
-        file ? file_read(ret_context, dir, file, &why) : error_set(&why, "%s", strerror(errno));
-    if (file)
-        fclose(file);
-    return ok || ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%.300s: %s", path, why.message);
+    if (error_is_set(&files.problem))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", files.problem.message);
+    return document_read(&doc, text, "endpoints: 10.0.0.1:2379", entry_read, ret_context) ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%.300s: line %zu: %s",
+                    files_path(&files, CONTEXT_FILE), doc.line, why.message);
 }
 
 /* ---- holdfast.yaml ---- */

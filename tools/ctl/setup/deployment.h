@@ -1,8 +1,9 @@
 /* deployment.h: the operator's directory, from which the files of all machines are generated.
  *
- *     cluster.yaml   the description, which the operator edits
+ *     cluster.yaml   the description, which only the operator edits, and which may be in git
  *     files/         further files for every machine, such as credentials
  *     operator/      the CA, the backup keys, the ledger, and root's certificate and context
+ *     .gitignore     keeps all of that but the description out of git
  *     NAME/          generated: a machine's /etc/holdfast, or a client's certificate and context
  *
  * These functions change the files only in memory (files.h), and describe in `notes` what an
@@ -16,6 +17,7 @@
 
 #include "backup/format/keys.h"
 #include "backup/repository/portable.h"
+#include "rpc/wire/tls_issue.h"
 #include "tools/ctl/setup/context.h"
 #include "tools/ctl/setup/description.h"
 #include "tools/ctl/setup/files.h"
@@ -31,6 +33,13 @@
 #define DEPLOYMENT_CERT_FILE "node.crt"
 #define DEPLOYMENT_KEY_FILE  "node.key"
 #define DEPLOYMENT_KEYS_FILE "backup.keys"
+#define DEPLOYMENT_TLS_FILES \
+    DEPLOYMENT_CA_FILE "," DEPLOYMENT_CRL_FILE "," DEPLOYMENT_KEY_FILE "," DEPLOYMENT_CERT_FILE
+#define DEPLOYMENT_DIGEST_KEY_FILE "ledger.key"         /* in operator/ too */
+#define DEPLOYMENT_ROLLOUT_FILE    "rollout"            /* only on a machine; see gate.c */
+#define DEPLOYMENT_PRUNER_FILE     "pruner.credentials" /* only in operator/ */
+
+#define DEPLOYMENT_EDIT_NOTE "Record the changes to " DESCRIPTION_FILE
 
 struct deployment {
     struct files files;
@@ -40,7 +49,7 @@ struct deployment {
     const char *renewals;     /* the names whose certificates to reissue, or "all" */
     const char *notes;        /* lines */
     const char *advice;       /* paragraphs: what the operator must do afterwards */
-    const char *text_as_read; /* the description, before its URLs were completed */
+    bool is_edited;           /* the description or files/ differ from the last generation */
     bool imports_files;       /* the paths in the URLs are this machine's, as given to `init` */
     bool is_dry;              /* repositories are only read, and nothing may be committed */
     const char *unmarked;     /* lines: the URLs of the new repositories, which a commit marks */
@@ -53,36 +62,97 @@ struct deployment {
 /* Locks the directory, if it exists, until the process exits. Reads nothing. */
 bool deployment_open(struct deployment *d, const char *dir, struct error *error) MUST_USE;
 
-/* Reads the description and the ledger. Refuses a description that is out of date. */
+/* Reads the description and files/, which need no ledger and no secrets. */
+bool deployment_read_description(struct deployment *d) MUST_USE;
+
+/* Reads the ledger too. */
 bool deployment_read(struct deployment *d) MUST_USE;
 
-/* Refuses a description that gives any machine unsafe settings (server/daemon/options.h). */
-bool deployment_check_settings(const struct deployment *d) MUST_USE;
-
-/* Brings all generated files up to date. */
-bool deployment_generate(struct deployment *d) MUST_USE;
+const char *deployment_required_text(struct deployment *d, const char *name); /* or NULL */
 
 /* Generates the files, marks new repositories, and writes the files. With `is_applied`, the ledger
  * also records the description. */
 bool deployment_commit(struct deployment *d, bool is_applied) MUST_USE;
 
-/* Returns the comma-separated names of the files that each machine gets, and their modes there. */
-const char *deployment_machine_files(const struct deployment *d);
-mode_t deployment_mode_of(const char *name);
+/* Makes sure that .gitignore keeps the secrets out of git. Call it before any of them is put. */
+void deployment_ignore_secrets(struct deployment *d);
 
-/* Returns what the ledger records once a repository at this location has been tested. */
-const char *deployment_location_digest(const char *url);
+static inline const char *deployment_repository(const struct deployment *d) /* "": none */
+{
+    return description_value(&d->description, nullptr, "backup-repository");
+}
 
 /* Returns the event that added the machine, or NULL if it is unknown or retired. */
 const struct ledger_event *deployment_added(const struct deployment *d, const char *name,
                                             const char *host);
 bool deployment_lists(const struct deployment *d, const char *name, const char *host);
 
+void deployment_note(struct deployment *d, const char *line);
+void deployment_advise(struct deployment *d, const char *paragraph); /* unless it has already */
+
+/* ---- generate.c ---- */
+
+/* Brings all generated files up to date. */
+bool deployment_generate(struct deployment *d) MUST_USE;
+
+/* Returns the comma-separated names of the files that each machine gets, and of those among them
+ * that only `apply` and `pull` read. */
+const char *deployment_machine_files(const struct deployment *d);
+const char *deployment_record_files(const struct deployment *d);
+
+mode_t deployment_mode_of(const char *name); /* on a machine */
+
+/* Returns where a machine's file is copied from, or NULL if it is the machine's own. */
+const char *deployment_source_of(const struct deployment *d, const char *name);
+
+/* Returns the comma-separated clients whose certificates deployment_generate would revoke. */
+const char *deployment_removed_clients(const struct deployment *d);
+
 /* Revokes the certificates of a machine that has left the cluster, and forgets it. */
 void deployment_retire(struct deployment *d, const char *name, const char *host);
 
-void deployment_note(struct deployment *d, const char *line);
-void deployment_advise(struct deployment *d, const char *paragraph); /* unless it has already */
+/* ---- configuration.c ---- */
+
+/* Works without a ledger too, for the validation. */
+const char *configuration_of_node(const struct deployment *d, const struct machine *m);
+const char *configuration_of_context(const struct deployment *d, const char *stem,
+                                     const char *repository, bool joins_regions);
+
+/* ---- validate.c ---- */
+
+struct remote;
+
+/* Fails unless holdfastd would start with the machine's configuration, and finds it safe. Files
+ * that only the machine has are read from `remote`. If that is NULL, their paths are appended to
+ * the comma-separated list *unchecked, unless that is NULL too. */
+bool validate_machine(struct deployment *d, const struct machine *m, struct remote *remote,
+                      const char **unchecked) MUST_USE;
+
+/* Likewise for all machines, without ssh. */
+bool validate_all(struct deployment *d, const char **unchecked) MUST_USE;
+
+/* ---- shared_files.c ---- */
+
+bool shared_files_read(struct deployment *d) MUST_USE;
+bool shared_files_record(struct deployment *d) MUST_USE; /* adds their new versions to the ledger */
+
+enum file_version : uint8_t {
+    VERSION_UNRECORDED, /* the ledger has no digest of that name, or not with this key */
+    VERSION_CURRENT,
+    VERSION_EARLIER,
+    VERSION_OTHER, /* or absent */
+};
+enum file_version shared_files_version(const struct ledger *l, struct slice key, const char *name,
+                                       struct slice contents);
+
+/* ---- repositories.c ---- */
+
+/* Tests what is new about the repositories, and creates the backup keys for the first. */
+bool repositories_prepare(struct deployment *d) MUST_USE;
+bool repositories_mark(struct deployment *d) MUST_USE; /* those that are new */
+
+/* Returns what the ledger records once a repository at this location has been tested. */
+const char *deployment_location_digest(const char *url);
 
 /* ---- repository_url.c ---- */
 
@@ -98,18 +168,44 @@ const char *repository_url_here(const struct deployment *d, const char *url);
 /* Returns a bucket's URL with other credentials: for S3, the file's default profile. */
 const char *repository_url_with_credentials(const char *url, const char *path);
 
-/* Adds the options that this shell supplies to a setting's URL in the description, and shares their
- * files. Warns of what else the machines need. Returns the URL to test on this machine, or NULL. */
+/* Adds the options that this shell supplies to a setting's URL, and shares their files. `init`
+ * writes the result to the description, and `apply` to the ledger. Warns of what else the machines
+ * need. Returns the URL to test on this machine, or NULL. */
 const char *repository_url_complete(struct deployment *d, const char *key) MUST_USE;
+
+/* Completes a setting's URL as the ledger says. */
+void repository_url_recall(struct deployment *d, const char *key);
+
+/* ---- outside_ca.c: certificates that another tool manages ---- */
+
+/* These tell the operator what to have issued or revoked. `host` is "" for a client. */
+void outside_ca_add_client(struct deployment *d, const char *name);
+void outside_ca_revoke(struct deployment *d, const char *name, const char *host);
+
+/* Returns the comma-separated names of the files in operator/ that the operator has yet to supply.
+ */
+const char *outside_ca_missing(struct deployment *d);
+
+/* Fails unless the machines and the operator would accept each other's certificates. `remotes` has
+ * one for each machine of the description, which may be closed. */
+bool outside_ca_check(struct deployment *d, struct remote *remotes) MUST_USE;
 
 /* ---- authority.c ---- */
 
 bool authority_rotate(struct deployment *d) MUST_USE; /* or creates the first CA */
 bool authority_finish(struct deployment *d) MUST_USE; /* withdraws the trust in all older ones */
 
-/* Makes sure that STEM.crt and STEM.key are a valid pair, of a client if `hosts` is "". */
+/* Makes sure that STEM.crt and STEM.key are a valid pair, of a client if `hosts` is "". A client's
+ * may also be in another copy of the directory. */
 bool authority_certify(struct deployment *d, const char *stem, const char *name, const char *hosts)
     MUST_USE;
+
+/* If root's certificate is in another copy of the directory, but the CA's key is here, issues one
+ * for this run, which is neither stored nor recorded. Otherwise leaves *ret_pair empty. */
+bool authority_session(struct deployment *d, struct tls_pair *ret_pair) MUST_USE;
+
+/* Whether the bundle has a CA of this cluster, which has revoked certificates. */
+bool authority_has_revoked(const struct deployment *d, struct slice bundle);
 
 /* Revokes all certificates with that name whose first host is `host`, and returns their number. */
 size_t authority_revoke(struct deployment *d, const char *name, const char *host);

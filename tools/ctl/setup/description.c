@@ -4,13 +4,10 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <yaml.h>
 
 #include "base/checksum.h"
 #include "base/number.h"
-#include "server/daemon/options.h"
-
-#define GENERATION "generation:"
+#include "tools/ctl/setup/document.h"
 
 enum {
     NAME_BYTES_MAX = 63, /* a common name has at most 64 */
@@ -97,150 +94,90 @@ const char *description_text(const char *members, const char *standbys, const ch
 {
     return str_format(
         "# To change the cluster, edit this file and run `holdfastctl apply` on its directory.\n"
-        "# That command also maintains the generation, by which it recognizes an outdated copy.\n"
-        "generation: 1\n"
+        "# It has no secrets, so you can keep it in git.\n"
         "\n# A zone is a rack or datacenter that can fail as a whole.\n"
         "members:\n%s"
         "\n# The second region. After a failover, leave both lists as they are.\n"
         "standbys:\n%s"
-        "\n# Users that get a certificate.\n"
+        "\n# Applications, such as: - app: {prefixes: [app/], access: readwrite, quota: 1GiB}\n"
         "clients:\n%s"
         "\n# Flags of holdfastd, for all machines. Each machine can also have its own, like zone.\n"
         "settings:\n%s",
         members, standbys, clients, settings);
 }
 
-static const char *generation_line(const char *text)
+/* A plain item of a list cannot have a comma or bracket. */
+static const char *item_quote(const char *text)
 {
-    const char *line = strstr(text, "\n" GENERATION);
-    return text_has_prefix(text, GENERATION) ? text : line ? line + 1 : NULL;
+    const char *yaml = description_quote(text);
+    return yaml == text ? str_format("'%s'", text) : yaml;
 }
 
-const char *description_renumber(const char *text, uint64_t generation)
+void description_set(struct description *d, const char *key, const char *value)
 {
-    const char *line = generation_line(text);
-    return str_format("%.*s" GENERATION " %" PRIu64 "%s", (int)(line - text), text, generation,
-                      strchrnul(line, '\n'));
+    struct setting *s = d->settings;
+    while (!str_equal(s->key, key))
+        s = s->next;
+    s->yaml = s->yaml[0] != '[' ? description_quote(value)
+                                : str_format("[%s%s", item_quote(value),
+                                             s->yaml + 1 + strlen(item_quote(s->value)));
+    s->value = value;
 }
 
-/* ---- nodes ---- */
-
-struct parser {
-    struct description *d;
-    yaml_document_t document;
-    size_t line; /* of the latest key or item */
-    struct error *error;
-};
-
-typedef bool entry_fn(struct parser *p, const char *key, const yaml_node_t *value, void *owner);
-
-static const yaml_node_t *node_at(struct parser *p, int index)
+static const char *settings_flatten(const char *text, const char *path, const struct setting *s)
 {
-    return yaml_document_get_node(&p->document, index);
+    for (; s; s = s->next)
+        text = str_format("%s%s.%s: %s\n", text, path, s->key, s->yaml[0] != '\0' ? s->yaml : "''");
+    return text;
 }
 
-/* Returns NULL unless the node is a scalar on one line. */
-static const char *scalar_of(struct parser *p, const yaml_node_t *node)
+const char *description_flatten(const struct description *d)
 {
-    const char *text =
-        node->type == YAML_SCALAR_NODE ? (const char *)node->data.scalar.value : NULL;
-    p->line = node->start_mark.line + 1;
-    if (text && strcspn(text, "\r\n") == node->data.scalar.length)
-        return str_format("%s", text);
-    error_set(p->error, "expected a single value");
-    return NULL;
-}
-
-static bool is_empty(const yaml_node_t *node)
-{
-    return node->type == YAML_SCALAR_NODE && node->data.scalar.length == 0;
-}
-
-/* A scalar counts as a list of itself. Returns NULL after the last item. */
-static const yaml_node_t *item_at(struct parser *p, const yaml_node_t *list, ptrdiff_t i)
-{
-    if (list->type != YAML_SEQUENCE_NODE)
-        return i == 0 && !is_empty(list) ? list : NULL;
-    const yaml_node_item_t *first = list->data.sequence.items.start;
-    return i < list->data.sequence.items.top - first ? node_at(p, first[i]) : NULL;
-}
-
-static bool mapping_read(struct parser *p, const yaml_node_t *node, const char *example,
-                         entry_fn *read, void *owner)
-{
-    const char *keys = "";
-    if (node == NULL || node->type != YAML_MAPPING_NODE)
-        return (node && is_empty(node)) ||
-               error_set(p->error, "expected entries like \"%s\"", example);
-    for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start;
-         pair < node->data.mapping.pairs.top; pair++) {
-        const char *key = scalar_of(p, node_at(p, pair->key));
-        if (key && str_list_has(keys, key))
-            return error_set(p->error, "%.100s appears twice", key);
-        if (!key || !read(p, key, node_at(p, pair->value), owner))
-            return false;
-        keys = str_join(keys, ",", key);
+    const char *text = str_format("certificate-days: %" PRIu32 "\n", d->certificate_days);
+    if (d->load_balancers[0] != '\0')
+        text = str_format("%sload-balancers: %s\n", text, d->load_balancers);
+    for (const struct machine *m = d->machines; m < d->machines + d->machine_count; m++) {
+        const char *path = str_format("%s.%s", description_lists[m->role], m->name);
+        text =
+            settings_flatten(str_format("%s%s.host: %s\n", text, path, m->host), path, m->settings);
     }
-    return true;
+    for (const char *rest = d->clients, *name; (name = str_next(&rest, ',')) != nullptr;) {
+        const struct application *app = clients_find(d->applications, name);
+        const char *grants = app ? "" : "listed";
+        for (const struct grant *g = app ? app->grants : nullptr; g; g = g->next)
+            grants = str_join(grants, "; ",
+                              str_format("%s on %s with quota %s", clients_access_names[g->access],
+                                         g->prefix, clients_quota_text(g->bytes_max, g->keys_max)));
+        text = str_format("%sclients.%s.access: %s\n", text, name, grants);
+    }
+    return settings_flatten(text, "settings", d->settings);
 }
 
-static bool number_read(struct parser *p, const yaml_node_t *node, uint64_t max,
+/* ---- settings ---- */
+
+static bool number_read(struct document *p, const yaml_node_t *node, uint64_t max,
                         uint64_t *ret_value)
 {
-    const char *text = scalar_of(p, node);
+    const char *text = document_scalar(p, node);
     const char *why;
     return (text && number_parse_uint(text, 10, ret_value, &why) && *ret_value >= 1 &&
             *ret_value <= max) ||
            error_set(p->error, "expected a number from 1 to %" PRIu64, max);
 }
 
-/* ---- settings ---- */
-
-static bool setting_check(const struct setting *s, struct error *error)
-{
-    static const char generated[] =
-        "name,advertise-client-urls,initial-advertise-peer-urls,initial-cluster,"
-        "initial-cluster-state,initial-cluster-token,join,spare,standby-of,backup-keys,config-file,"
-        "override-file,cert-file,key-file,trusted-ca-file,client-crl-file,client-cert-auth,"
-        "peer-cert-file,peer-key-file,peer-trusted-ca-file,peer-crl-file,peer-client-cert-auth,"
-        "peer-client-cert-file,peer-client-key-file";
-    struct options options;
-    if (!str_is_word(s->key) || strpbrk(s->key, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != NULL)
-        return error_set(error,
-                         "\"%.100s\" is not a flag of holdfastd; write \"flag: value\", with a "
-                         "colon and a space",
-                         s->key);
-    if (description_is_one_time(s->key))
-        return error_set(error,
-                         "%s is for one recovery, and must not reach every machine or stay set; "
-                         "put it in /etc/holdfast/override.yaml on the machine",
-                         s->key);
-    if (str_list_has(generated, s->key))
-        return error_set(error, "%s is generated from the rest of this file; remove it", s->key);
-    bool ok = options_load_text(&options, "", slice_of_text(str_format("%s: %s", s->key, s->yaml)),
-                                error);
-    /* A node only warns of a misspelled key, which could leave it without a security setting. */
-    const char *warning = ok && options.warning_count > 0 ? options.warnings[0] : NULL;
-    if (warning)
-        ok = error_set(error, "%s", strstr(warning, "unknown key") ?: warning);
-    options_done(&options);
-    return ok;
-}
-
-static bool setting_read(struct parser *p, const char *key, const yaml_node_t *value, void *owner)
+static bool setting_read(struct document *p, const char *key, const yaml_node_t *value, void *owner)
 {
     struct setting **link = owner;
     struct setting *s = str_alloc(sizeof *s);
     const yaml_node_t *item;
-    *s = (struct setting){ .key = key, .yaml = "", .value = "" };
-    for (ptrdiff_t i = 0; (item = item_at(p, value, i)) != NULL; i++) {
-        const char *text = scalar_of(p, item);
+    *s = (struct setting){ .key = key, .yaml = "", .value = "", .line = p->line };
+    for (ptrdiff_t i = 0; (item = document_item(p, value, i)) != NULL; i++) {
+        const char *text = document_scalar(p, item);
+        text = text ? setting_normalize(key, text, p->error) : nullptr;
         if (!text)
             return false;
-        const char *yaml = description_quote(text);
-        if (item != value && yaml == text) /* a plain item cannot have a comma or bracket */
-            yaml = str_format("'%s'", text);
-        s->yaml = str_join(s->yaml, ", ", yaml);
+        s->yaml =
+            str_join(s->yaml, ", ", item != value ? item_quote(text) : description_quote(text));
         s->value = i == 0 ? text : s->value;
     }
     if (value->type == YAML_SEQUENCE_NODE)
@@ -254,18 +191,19 @@ static bool setting_read(struct parser *p, const char *key, const yaml_node_t *v
 /* ---- machines and clients ---- */
 
 /* A name is also a directory, and the user that its certificate stands for. */
-static bool name_check(struct parser *p, const char *name)
+static bool name_check(struct document *p, const char *name)
 {
+    const struct description *d = p->context;
     if (!str_is_word(name) || strlen(name) > NAME_BYTES_MAX)
         return error_set(p->error, "invalid name \"%.100s\": use up to %d letters, digits and -_.",
                          name, NAME_BYTES_MAX);
     if (str_list_has("root,all,operator,files,before-pull," DESCRIPTION_FILE, name))
         return error_set(p->error, "the name \"%s\" is reserved; choose another", name);
-    return (!description_find(p->d, name) && !str_list_has(p->d->clients, name)) ||
+    return (!description_find(d, name) && !str_list_has(d->clients, name)) ||
            error_set(p->error, "the name %s is in use; choose another", name);
 }
 
-static bool host_check(struct parser *p, const char *host)
+static bool host_check(struct document *p, const char *host)
 {
     struct in6_addr address;
     return (str_is_word(host) && strlen(host) <= HOST_BYTES_MAX) ||
@@ -276,25 +214,27 @@ static bool host_check(struct parser *p, const char *host)
                      host);
 }
 
-static bool attribute_read(struct parser *p, const char *key, const yaml_node_t *value, void *owner)
+static bool attribute_read(struct document *p, const char *key, const yaml_node_t *value,
+                           void *owner)
 {
     struct machine *m = owner;
     if (str_list_has("backup-repository,witness", key))
         return error_set(p->error, "%s must be the same on all machines; move it to settings", key);
     if (!str_equal(key, "host"))
         return setting_read(p, key, value, &m->settings);
-    m->host = scalar_of(p, value);
+    m->host = document_scalar(p, value);
     return m->host && host_check(p, m->host);
 }
 
-static bool machine_read(struct parser *p, const char *name, const yaml_node_t *value, void *owner)
+static bool machine_read(struct document *p, const char *name, const yaml_node_t *value,
+                         void *owner)
 {
-    struct description *d = p->d;
+    struct description *d = p->context;
     struct machine m = { .name = name, .role = *(enum role *)owner };
     if (description_count(d, m.role) == DESCRIPTION_LIST_MAX)
         return error_set(p->error, "at most %d %s are allowed; use three or five",
                          DESCRIPTION_LIST_MAX, description_lists[m.role]);
-    if (!name_check(p, name) || !mapping_read(p, value, "host: 10.0.0.1", attribute_read, &m))
+    if (!name_check(p, name) || !document_mapping(p, value, "host: 10.0.0.1", attribute_read, &m))
         return false;
     if (m.host == NULL)
         return error_set(p->error, "%s needs a host, as in {host: 10.0.0.1, zone: a}", name);
@@ -312,36 +252,60 @@ static bool machine_read(struct parser *p, const char *name, const yaml_node_t *
     return true;
 }
 
-static bool list_read(struct parser *p, const yaml_node_t *node,
-                      bool (*check)(struct parser *p, const char *item), const char **list)
+static bool load_balancers_read(struct document *p, const yaml_node_t *node, const char **list)
 {
     const yaml_node_t *item;
-    for (ptrdiff_t i = 0; (item = item_at(p, node, i)) != NULL; i++) {
-        const char *text = scalar_of(p, item);
-        if (!text || !check(p, text))
+    for (ptrdiff_t i = 0; (item = document_item(p, node, i)) != NULL; i++) {
+        const char *text = document_scalar(p, item);
+        if (!text || !host_check(p, text))
             return false;
         *list = str_join(*list, ",", text);
     }
     return true;
 }
 
+/* `value` may be nullptr. */
+static bool client_read(struct document *p, const char *name, const yaml_node_t *value, void *owner)
+{
+    struct description *d = owner;
+    if (str_list_has("prefixes,access,quota", name) && value)
+        return error_set(p->error, "indent %s further than the name of its client", name);
+    if (!name_check(p, name))
+        return false;
+    d->clients = str_join(d->clients, ",", name);
+    return value == nullptr || clients_read(p, name, value, &d->applications);
+}
+
+/* Each item is a name, or a mapping from names to their entries. */
+static bool client_list_read(struct document *p, const yaml_node_t *node, struct description *d)
+{
+    const yaml_node_t *item;
+    for (ptrdiff_t i = 0; (item = document_item(p, node, i)) != nullptr; i++) {
+        const char *name = item->type == YAML_MAPPING_NODE ? nullptr : document_scalar(p, item);
+        if (!(name ? client_read(p, name, nullptr, d)
+                   : document_mapping(p, item, "- app", client_read, d)))
+            return false;
+    }
+    return true;
+}
+
 /* ---- the file ---- */
 
-static bool section_read(struct parser *p, const char *key, const yaml_node_t *value, void *owner)
+static bool section_read(struct document *p, const char *key, const yaml_node_t *value, void *owner)
 {
     struct description *d = owner;
     uint64_t days;
     for (enum role role = 0; role < ROLE_COUNT; role++)
         if (str_equal(key, description_lists[role]))
-            return mapping_read(p, value, "n1: {host: 10.0.0.1, zone: a}", machine_read, &role);
+            return document_mapping(p, value, "n1: {host: 10.0.0.1, zone: a}", machine_read, &role);
     if (str_equal(key, "clients"))
-        return list_read(p, value, name_check, &d->clients);
+        return client_list_read(p, value, d);
     if (str_equal(key, "load-balancers"))
-        return list_read(p, value, host_check, &d->load_balancers);
+        return load_balancers_read(p, value, &d->load_balancers);
     if (str_equal(key, "settings"))
-        return mapping_read(p, value, "log-level: info", setting_read, &d->settings);
-    if (str_equal(key, "generation"))
-        return number_read(p, value, UINT32_MAX, &d->generation);
+        return document_mapping(p, value, "log-level: info", setting_read, &d->settings);
+    if (str_equal(key, "generation")) /* 1.0.0-rc.2 kept it here as well as in the ledger */
+        return true;
     if (!str_equal(key, "certificate-days"))
         return error_set(p->error,
                          "unknown key \"%.60s\": expected members, standbys, spares, clients, "
@@ -354,29 +318,50 @@ static bool section_read(struct parser *p, const char *key, const yaml_node_t *v
     return true;
 }
 
-static bool document_read(struct parser *p, const char *text)
+/* Fails unless either all machines or none have certificates from elsewhere. */
+static bool certificates_check(struct description *d, size_t *ret_line, struct error *error)
 {
-    yaml_parser_t yaml;
-    if (!yaml_parser_initialize(&yaml))
-        return error_set(p->error, "out of memory");
-    yaml_parser_set_input_string(&yaml, (const uint8_t *)text, strlen(text));
-    bool ok = yaml_parser_load(&yaml, &p->document);
-    if (ok) {
-        ok = mapping_read(p, yaml_document_get_root_node(&p->document), "members:", section_read,
-                          p->d);
-        yaml_document_delete(&p->document);
-    } else {
-        p->line = yaml.problem_mark.line + 1;
-        error_set(p->error, "invalid YAML: %s", yaml.problem ? yaml.problem : "out of memory");
+    const struct machine *end = d->machines + d->machine_count;
+    for (const struct machine *m = d->machines; m < end; m++) {
+        const struct setting *s = description_setting(d, m, "cert-file");
+        d->has_outside_ca |= s != nullptr;
+        *ret_line = s ? s->line : *ret_line;
     }
-    yaml_parser_delete(&yaml);
-    return ok;
+    for (const struct machine *m = d->machines; m < end; m++) {
+        const char *keys =
+            d->has_outside_ca ? "cert-file,key-file,trusted-ca-file" : SETTING_TLS_FILES;
+        for (const char *key; (key = str_next(&keys, ',')) != nullptr;) {
+            const struct setting *s = description_setting(d, m, key);
+            *ret_line = s ? s->line : *ret_line;
+            if (d->has_outside_ca && (!s || s->value[0] == '\0'))
+                return error_set(error,
+                                 "with certificates from another tool, every machine needs "
+                                 "cert-file, key-file and trusted-ca-file, but %s lacks %s",
+                                 m->name, key);
+            if (!d->has_outside_ca && s)
+                return error_set(error,
+                                 "%s is generated. Remove it or, if another tool manages the "
+                                 "certificates, set cert-file too",
+                                 key);
+        }
+    }
+    return true;
 }
 
-static bool whole_check(const struct description *d, const char *text, struct error *error)
+/* The ledgers of 1.0.0-rc.2 have digests for which the generation was set to 0. */
+static const char *digest_of(struct slice file)
 {
-    if (d->generation == 0 || generation_line(text) == NULL)
-        return error_set(error, "the line \"" GENERATION " N\" is missing; put it back");
+    const char *text = str_format("\n%s", str_of(file));
+    const char *line = strstr(text, "\ngeneration:");
+    if (line)
+        file = slice_of_text(str_format("%.*s\ngeneration: 0%s", (int)(line - text), text,
+                                        strchrnul(line + 1, '\n')) +
+                             1);
+    return str_format("%016" PRIx64, checksum(file, 0));
+}
+
+static bool whole_check(const struct description *d, struct error *error)
+{
     if (description_count(d, ROLE_MEMBER) == 0)
         return error_set(error, "it lists no members; if the standbys are now the only region, "
                                 "move them to members");
@@ -385,18 +370,18 @@ static bool whole_check(const struct description *d, const char *text, struct er
            error_set(error, "standbys start from the backup, so they need backup-repository");
 }
 
-bool description_parse(struct description *d, const char *path, const char *text,
+bool description_parse(struct description *d, const char *path, struct slice text,
                        struct error *error)
 {
-    struct parser p = { .d = d, .line = 1, .error = error };
+    struct document p = { .context = d, .error = error };
     *d = (struct description){ .clients = "",
                                .load_balancers = "",
                                .certificate_days = DESCRIPTION_CERTIFICATE_DAYS };
-    if (!document_read(&p, text))
+    if (!document_read(&p, text, "members:", section_read, d) ||
+        !certificates_check(d, &p.line, error))
         return error_wrap(error, "%.300s:%zu", path, p.line);
-    if (!whole_check(d, text, error))
+    if (!whole_check(d, error))
         return error_wrap(error, "%.300s", path);
-    d->digest =
-        str_format("%016" PRIx64, checksum(slice_of_text(description_renumber(text, 0)), 0));
+    d->digest = digest_of(text);
     return true;
 }

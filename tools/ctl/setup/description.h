@@ -8,8 +8,8 @@
 #ifndef TOOLS_CTL_SETUP_DESCRIPTION_H
 #define TOOLS_CTL_SETUP_DESCRIPTION_H
 
-#include "base/error.h"
-#include "tools/ctl/setup/str.h"
+#include "tools/ctl/setup/clients.h"
+#include "tools/ctl/setup/setting.h"
 
 #define DESCRIPTION_FILE "cluster.yaml"
 
@@ -23,13 +23,6 @@ enum {
     DESCRIPTION_CERTIFICATE_DAYS = 5 * 365,
 };
 
-struct setting {
-    const char *key;
-    const char *yaml;  /* the value, on one line */
-    const char *value; /* its first item; "": none */
-    struct setting *next;
-};
-
 struct machine {
     const char *name;
     const char *host; /* an IPv6 address has no brackets */
@@ -38,25 +31,29 @@ struct machine {
 };
 
 struct description {
-    uint64_t generation;
-    const char *digest;                                /* of the rest of the file */
+    const char *digest;                                /* of the file */
     struct machine machines[DESCRIPTION_MACHINES_MAX]; /* in order of name */
     size_t machine_count;
     const char *clients; /* comma-separated, like the next */
     const char *load_balancers;
+    struct application *applications; /* some of the clients */
+    bool has_outside_ca; /* another tool manages the certificates: the settings name their files */
     uint32_t certificate_days;
     struct setting *settings;
 };
 
-bool description_parse(struct description *d, const char *path, const char *text,
+bool description_parse(struct description *d, const char *path, struct slice text,
                        struct error *error) MUST_USE;
 
 /* Returns a new description. Each argument has the indented lines of its section. */
 const char *description_text(const char *members, const char *standbys, const char *clients,
                              const char *settings);
 
-/* Returns a text that has been parsed, with another generation. */
-const char *description_renumber(const char *text, uint64_t generation);
+/* Returns a line "KEY: VALUE" for each thing that it says, with keys such as members.n1.host. */
+const char *description_flatten(const struct description *d);
+
+/* Replaces the first value of a shared setting that has one, but not in the file. */
+void description_set(struct description *d, const char *key, const char *value);
 
 /* Returns the machine's own setting, or else the shared one, or NULL. `m` may be NULL. */
 const struct setting *description_setting(const struct description *d, const struct machine *m,

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -91,6 +92,20 @@ void files_put(struct files *f, const char *name, struct slice contents, mode_t 
         link = &(*link)->next;
     *file = (struct file){ file->name, contents_copy(contents), mode, .is_changed = true };
     *link = file;
+}
+
+int files_in_memory(struct slice contents, const char **ret_path, struct error *error)
+{
+    int fd = memfd_create("holdfast", MFD_CLOEXEC);
+    if (fd >= 0 && fchmod(fd, 0600) == 0 &&
+        write(fd, contents.data, contents.size) == (ssize_t)contents.size) {
+        *ret_path = str_format("/proc/self/fd/%d", fd);
+        return fd;
+    }
+    failed(error, "create", "a file in memory");
+    if (fd >= 0)
+        close(fd);
+    return -1;
 }
 
 bool files_are_changed(const struct files *f)

@@ -45,6 +45,10 @@ const char *files_list(struct files *f, const char *dir);
 /* Copies the contents, or removes the file if their `data` is NULL. */
 void files_put(struct files *f, const char *name, struct slice contents, mode_t mode);
 
+/* Returns a descriptor of a private file that exists only in memory, and its path for this process,
+ * or -1. For code that takes only paths. */
+int files_in_memory(struct slice contents, const char **ret_path, struct error *error) MUST_USE;
+
 bool files_are_changed(const struct files *f);
 
 /* Replaces each file atomically and durably, in the order of the changes. Modes ignore the umask,

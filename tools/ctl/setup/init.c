@@ -18,6 +18,13 @@ static const struct flag backup_flag =
     FLAG("backup", FLAG_TEXT, "", "repository URL for the continuous backup, or none");
 static const struct flag witness_flag =
     FLAG("witness", FLAG_TEXT, "", "repository URL for the tie-breaker between two sites");
+static const struct flag cert_file_flag = FLAG(
+    "cert-file", FLAG_TEXT, "", "path on each machine of a certificate that another tool manages");
+static const struct flag key_file_flag = FLAG("key-file", FLAG_TEXT, "", "likewise for its key");
+static const struct flag ca_file_flag =
+    FLAG("trusted-ca-file", FLAG_TEXT, "", "likewise for the CA");
+static const struct flag crl_file_flag =
+    FLAG("client-crl-file", FLAG_TEXT, "", "likewise for the CA's revocation list");
 
 /* ---- the description ---- */
 
@@ -78,12 +85,19 @@ static const char *description_of(const struct ctl *ctl, struct deployment *d)
     for (size_t i = 0; i < args->list_count; i++)
         if (args->lists[i].flag == &client_flag)
             clients = str_format("%s  - %s\n", clients, description_quote(args->lists[i].text));
+    const struct flag *const tls_flags[] = { &cert_file_flag, &key_file_flag, &ca_file_flag,
+                                             &crl_file_flag };
+    const char *tls = "";
+    for (size_t i = 0; i < sizeof tls_flags / sizeof tls_flags[0]; i++)
+        if (ctl_flag_is_given(args, tls_flags[i]))
+            tls = str_format("%s  %s: %s\n", tls, tls_flags[i]->name,
+                             description_quote(ctl_flag_text(args, tls_flags[i])));
     if (!members || !standbys)
         return NULL;
     return description_text(members, standbys, clients,
                             str_format("  auto-compaction-retention: 24h\n"
-                                       "  quota-backend-bytes: 80%%\n%s%s",
-                                       backup, witness));
+                                       "  quota-backend-bytes: 80%%\n%s%s%s",
+                                       backup, witness, tls));
 }
 
 /* ---- the command ---- */
@@ -123,9 +137,16 @@ static bool files_create(struct deployment *d, const char *text)
      * marked. */
     if (!files_commit(&d->files, d->error))
         return false;
+    deployment_ignore_secrets(d);
     files_put(&d->files, DESCRIPTION_FILE, slice_of_text(text), 0644);
-    return ledger_begin(d) && deployment_check_settings(d) && authority_rotate(d) &&
-           deployment_commit(d, true);
+    d->is_edited = true;
+    if (d->description.has_outside_ca)
+        deployment_advise(d,
+                          str_format("First copy your CA's certificate to %s as ca.crt, and a "
+                                     "client certificate\nwith CN=root as root.crt and root.key.",
+                                     files_path(&d->files, "operator")));
+    return ledger_begin(d) && validate_all(d, nullptr) &&
+           (d->description.has_outside_ca || authority_rotate(d)) && deployment_commit(d, true);
 }
 
 static enum ctl_exit init_run(struct ctl *ctl)
@@ -140,7 +161,7 @@ static enum ctl_exit init_run(struct ctl *ctl)
     const char *text = deployment_open(&d, dir, &error) && flags_check(&ctl->args, &d)
                            ? description_of(ctl, &d)
                            : NULL;
-    if (!text || !description_parse(&d.description, DESCRIPTION_FILE, text, &error))
+    if (!text || !description_parse(&d.description, DESCRIPTION_FILE, slice_of_text(text), &error))
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", error.message);
     d.report = ctl->result;
     if (!files_create(&d, text))
@@ -158,7 +179,7 @@ const struct ctl_command ctl_init_command = {
     .details =
         "Tests the repository, and writes cluster.yaml, from which `apply` creates and later\n"
         "changes the cluster. The directory `operator` has the CA, the recovery key and a\n"
-        "context for --context.\n"
+        "context for --context. With --cert-file, it creates no CA.\n"
         "A bucket's URL is recorded with the options that the test took from this shell. With\n"
         "credentials=FILE in the URL, each machine gets the credentials that were used.",
     .examples = "holdfastctl init --member n1=10.0.0.1,zone=a --member n2=10.0.0.2,zone=b --member "
@@ -167,5 +188,6 @@ const struct ctl_command ctl_init_command = {
     .ignores_context = true,
     .run = init_run,
     .flags = CTL_COMMAND_FLAGS(&out_flag, &member_flag, &standby_flag, &client_flag, &backup_flag,
-                               &witness_flag),
+                               &witness_flag, &cert_file_flag, &key_file_flag, &ca_file_flag,
+                               &crl_file_flag),
 };

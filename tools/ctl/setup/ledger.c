@@ -1,7 +1,9 @@
 #include "tools/ctl/setup/ledger.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 
+#include "base/bom.h"
 #include "base/clock.h"
 
 static const struct {
@@ -13,7 +15,9 @@ static const struct {
     [LEDGER_RETIRED] = { "retired", 2 },       [LEDGER_ISSUED] = { "issued", 5 },
     [LEDGER_REVOKED] = { "revoked", 4 },       [LEDGER_TRUSTED] = { "trusted", 1 },
     [LEDGER_REPOSITORY] = { "repository", 1 }, [LEDGER_ROTATING] = { "rotating", 2 },
-    [LEDGER_ROTATED] = { "rotated", 0 },
+    [LEDGER_ROTATED] = { "rotated", 0 },       [LEDGER_FILE_VERSION] = { "file", 2 },
+    [LEDGER_COMPLETED] = { "completed", 2 },   [LEDGER_OWNED] = { "owned", 2 },
+    [LEDGER_DISOWNED] = { "disowned", 2 },
 };
 
 int64_t ledger_now_s(void)
@@ -65,6 +69,7 @@ static bool line_parse(struct ledger *l, const char *line)
 
 bool ledger_parse(struct ledger *l, const char *text, struct error *error)
 {
+    text = str_replace(text + bom_bytes(slice_of_text(text)), "\r\n", "\n");
     *l = (struct ledger){ .text = text };
     size_t number = 1;
     for (const char *rest = text, *line; (line = str_next(&rest, '\n')) != NULL; number++)
@@ -103,6 +108,34 @@ bool ledger_is_active(const struct ledger_event *e)
 {
     return e && e->kind == LEDGER_ADDED &&
            !ledger_find(e, LEDGER_RETIRED, e->fields[0], e->fields[1]);
+}
+
+bool ledger_owns(const struct ledger *l, const char *sort, const char *name)
+{
+    const struct ledger_event *e = ledger_find(l->first, LEDGER_OWNED, sort, name);
+    return e && !ledger_find(e, LEDGER_DISOWNED, sort, name);
+}
+
+void ledger_own(struct ledger *l, const char *sort, const char *name, bool owns)
+{
+    if (ledger_owns(l, sort, name) != owns)
+        ledger_add(l, owns ? LEDGER_OWNED : LEDGER_DISOWNED, sort, name);
+}
+
+const char *ledger_owned(const struct ledger *l, const char *sort)
+{
+    const char *list = "";
+    for (const struct ledger_event *e = l->first; e; e = e->next)
+        if (e->kind == LEDGER_OWNED && str_equal(e->fields[0], sort) &&
+            !str_list_has(list, e->fields[1]) && ledger_owns(l, sort, e->fields[1]))
+            list = str_join(list, ",", e->fields[1]);
+    return list;
+}
+
+uint64_t ledger_generation(const struct ledger *l)
+{
+    const struct ledger_event *last = ledger_find(l->first, LEDGER_APPLIED, nullptr);
+    return last ? strtoull(last->fields[0], nullptr, 10) : 0;
 }
 
 static bool has_line(const struct ledger *l, const char *line)

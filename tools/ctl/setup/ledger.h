@@ -30,6 +30,10 @@ enum ledger_kind {
     LEDGER_REPOSITORY, /* the digest of a location, a means of access or a use that was tested */
     LEDGER_ROTATING,   /* the new public keys for the backup: the operator's, the standbys' */
     LEDGER_ROTATED,
+    LEDGER_FILE_VERSION, /* a name in files/, and the keyed digest of its new contents */
+    LEDGER_COMPLETED,    /* the digest of a URL, and in hexadecimal the URL as it was tested */
+    LEDGER_OWNED,    /* "client", "user" or "quota", and its name or its prefix in hexadecimal */
+    LEDGER_DISOWNED, /* likewise */
     LEDGER_KIND_COUNT,
 };
 
@@ -64,6 +68,14 @@ const struct ledger_event *ledger_find_fields(const struct ledger_event *from,
 
 /* Whether the event added a machine that has not been retired since. */
 bool ledger_is_active(const struct ledger_event *e);
+
+/* Whether `apply` is responsible for something of that sort (LEDGER_OWNED). */
+bool ledger_owns(const struct ledger *l, const char *sort, const char *name);
+void ledger_own(struct ledger *l, const char *sort, const char *name, bool owns); /* idempotent */
+const char *ledger_owned(const struct ledger *l, const char *sort); /* comma-separated */
+
+/* Counts the versions of cluster.yaml and files/ that have been applied. */
+uint64_t ledger_generation(const struct ledger *l);
 
 /* How the text of a machine's ledger, which may be NULL, relates to this one. */
 enum ledger_order {

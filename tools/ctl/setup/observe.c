@@ -1,4 +1,5 @@
 /* Gathers the facts for a plan from the ledger, the machines and the cluster. */
+#include "base/bom.h"
 #include "base/escape.h"
 #include "server/daemon/options.h"
 #include "tools/ctl/cli/probe.h"
@@ -42,7 +43,8 @@ static bool machines_list(struct apply *a)
     const struct deployment *d = &a->deployment;
     const struct description *all = &d->description;
     bool ok = true;
-    a->facts = (struct plan_facts){ .rejoins = a->facts.rejoins };
+    a->facts =
+        (struct plan_facts){ .rejoins = a->facts.rejoins, .has_outside_ca = all->has_outside_ca };
     for (const struct machine *m = all->machines; ok && m < all->machines + all->machine_count; m++)
         ok = machine_add(a,
                          (struct plan_machine){ m->name, m->host, description_value(all, m, "zone"),
@@ -78,7 +80,7 @@ static bool ledger_check(struct apply *a, const struct plan_machine *m, bool *ha
     }
     return error_set(d->error,
                      "%.300s is out of date: %s has changes that were applied from another copy. "
-                     "Catch up with `holdfastctl pull %s %s`, and repeat your edit. If that "
+                     "Catch up with `holdfastctl pull %s %s`, and repeat this command. If that "
                      "machine may be compromised, delete it from " DESCRIPTION_FILE " instead",
                      d->files.dir, m->name, SHELL_WORD(d->files.dir), SHELL_WORD(m->host));
 }
@@ -109,44 +111,41 @@ bool observe_connect(struct apply *a)
 
 /* ---- files ---- */
 
-static bool has_line(const char *text, const char *line)
+/* A new machine's settings are no change to the cluster. */
+static void difference_add(struct apply *a, size_t at, const char *key, const char *text)
 {
-    return strstr(str_format("\n%s\n", text), str_format("\n%s\n", line)) != NULL;
-}
-
-/* Adds the keys of the lines that only the first text has. */
-static const char *keys_add_differing(const char *list, const char *text, const char *other)
-{
-    for (const char *line; (line = str_next(&text, '\n')) != NULL;) {
-        const char *key = str_of(slice_of(line, strcspn(line, ":")));
-        if (str_is_word(key) && !has_line(other, line) && !str_list_has(list, key))
-            list = str_join(list, ",", key);
-    }
-    return list;
+    a->differences[at] = str_join(a->differences[at], ", ", text);
+    if (!a->facts.machines[at].has_joined)
+        return;
+    a->machine_keys[at] = str_join(a->machine_keys[at], ",", key);
+    if (!str_list_has(a->changed_keys, key))
+        a->changed_keys = str_join(a->changed_keys, ",", key);
 }
 
 /* With standbys, the nodes of a region must agree on initial-cluster for a promotion. */
-static unsigned configuration_compare(const char *ours, const char *theirs,
-                                      const char **differences)
+static unsigned configuration_compare(struct apply *a, size_t at, const char *ours,
+                                      const char *theirs)
 {
     bool has_standbys = strstr(ours, "\nstandby-of:") != NULL;
-    const char *keys = keys_add_differing(keys_add_differing("", ours, theirs), theirs, ours);
+    const char *keys = setting_keys_changed(theirs, ours);
     unsigned changes = PLAN_PEERS;
     for (const char *key; (key = str_next(&keys, ',')) != NULL;) {
         if (str_equal(key, "join") || (str_equal(key, "initial-cluster") && !has_standbys))
             continue;
         changes |= PLAN_SETTINGS;
         changes |= str_equal(key, "witness") && strstr(theirs, "\nwitness:") ? PLAN_WITNESS : 0;
-        *differences = str_join(*differences, ", ", key);
+        difference_add(a, at, key, setting_change(key, theirs, ours));
     }
     return changes;
 }
 
-static unsigned file_compare(const char *name, struct slice ours, struct slice theirs,
-                             const char **differences)
+static unsigned file_compare(struct apply *a, size_t at, const char *name)
 {
+    struct deployment *d = &a->deployment;
+    struct slice ours = files_get(&d->files, str_format("%s/%s", a->facts.machines[at].name, name));
+    struct slice theirs = remote_file(&a->remotes[at], name);
     if ((theirs.data && slice_equal(ours, theirs)) ||
-        str_list_has(LEDGER_FILE "," DESCRIPTION_FILE, name))
+        str_list_has(deployment_record_files(d), name))
         return 0;
     if (str_equal(name, DEPLOYMENT_CA_FILE))
         return authority_includes(theirs, ours) ? PLAN_OLD_CA : PLAN_NEW_CA;
@@ -155,8 +154,8 @@ static unsigned file_compare(const char *name, struct slice ours, struct slice t
     if (str_list_has(DEPLOYMENT_CERT_FILE "," DEPLOYMENT_KEY_FILE, name))
         return PLAN_CERTIFICATE;
     if (str_equal(name, CONTEXT_NODE_FILE))
-        return configuration_compare(str_of(ours), str_of(theirs), differences);
-    *differences = str_join(*differences, ", ", name);
+        return configuration_compare(a, at, str_of(ours), str_of(theirs));
+    difference_add(a, at, name, name);
     return PLAN_SETTINGS;
 }
 
@@ -175,7 +174,7 @@ static bool encryption_key_is_kept(struct apply *a, const struct plan_machine *m
         return true;
     const char *path = str_format("files/%s", name);
     for (const char *line; (line = str_next(&theirs, '\n')) != NULL;) {
-        line = str_of(slice_trim(slice_of_text(line)));
+        line = str_of(slice_trim(slice_of_text(line + bom_bytes(slice_of_text(line)))));
         if (strlen(line) != KEY_DIGITS || strspn(line, "0123456789abcdefABCDEF") != KEY_DIGITS)
             continue;
         if (strcasestr(files_text(&d->files, path), line) == NULL)
@@ -243,9 +242,18 @@ static bool override_check(struct apply *a, const struct plan_machine *m)
                    "restart the service there",
                    path));
     options_done(&o);
+    a->has_override = true;
     deployment_advise(&a->deployment,
                       str_format("Warning: %s takes precedence over " DESCRIPTION_FILE ".", path));
     return ok;
+}
+
+/* Whether the node uses the TLS files of `apply` now, or has no configuration yet. */
+static bool reloads_tls(const struct apply *a, const struct plan_machine *m)
+{
+    const char *text = remote_text(&a->remotes[apply_position(a, m)], CONTEXT_NODE_FILE);
+    return !a->facts.has_outside_ca &&
+           (!text || str_has_line(text, "cert-file: " CONTEXT_NODE_DIR "/" DEPLOYMENT_CERT_FILE));
 }
 
 static bool machine_observe(struct apply *a, struct plan_machine *m)
@@ -254,14 +262,19 @@ static bool machine_observe(struct apply *a, struct plan_machine *m)
     size_t at = apply_position(a, m);
     struct remote *r = &a->remotes[at];
     m->answers = m->is_listed && r->pid != 0;
-    a->differences[at] = "";
+    a->differences[at] = a->machine_keys[at] = "";
     if (!m->answers)
         return true;
     if (!remote_fetch(r, d->error) || !remote_service_read(r, &m->service, NULL, d->error))
         return false;
     for (const char *rest = deployment_machine_files(d), *name; (name = str_next(&rest, ','));)
-        m->changes |= file_compare(name, files_get(&d->files, str_format("%s/%s", m->name, name)),
-                                   remote_file(r, name), &a->differences[at]);
+        m->changes |= file_compare(a, at, name);
+    m->is_on_trial = remote_text(r, DEPLOYMENT_ROLLOUT_FILE) != nullptr;
+    if (!reloads_tls(a, m) && (m->changes & PLAN_SETTINGS)) /* the restart installs them */
+        m->changes &= PLAN_SETTINGS | PLAN_PEERS | PLAN_WITNESS;
+    if ((m->changes & PLAN_SETTINGS) &&
+        !validate_machine(d, &d->description.machines[at], r, nullptr))
+        return false;
     /* A configuration that cannot be parsed is about to be replaced. */
     struct options current;
     struct error ignored;
@@ -303,6 +316,18 @@ bool observe_has_spare(const Holdfastpb__ClusterStateResponse *state, const stru
         if (is_machine(state->spares[i], m))
             return true;
     return false;
+}
+
+const char *observe_standbys(const struct apply *a, bool only_if_up)
+{
+    const char *urls = "";
+    for (size_t i = 0; i < a->facts.count; i++) {
+        const struct plan_machine *m = &a->facts.machines[i];
+        if (m->is_listed && m->role != a->plan.primary && m->role != ROLE_SPARE &&
+            (m->is_up || !only_if_up))
+            urls = str_join(urls, ",", str_of(a->client_urls[i]));
+    }
+    return urls;
 }
 
 const struct ctl *observe_node(struct apply *a, const struct plan_machine *m)
@@ -467,7 +492,7 @@ static bool reload_await(struct apply *a, struct plan_machine *m)
         DEPLOYMENT_CA_FILE " " DEPLOYMENT_CERT_FILE " " DEPLOYMENT_KEY_FILE " " DEPLOYMENT_CRL_FILE;
     struct remote *r = &a->remotes[apply_position(a, m)];
     uint64_t age_ms;
-    if (m->service != PLAN_RUNNING || m->role == ROLE_SPARE)
+    if (m->service != PLAN_RUNNING || m->role == ROLE_SPARE || !reloads_tls(a, m))
         return true;
     if (!remote_files_age(r, names, &age_ms, a->deployment.error))
         return false;

@@ -81,7 +81,8 @@ static bool bootstrap_plan(struct planner *p)
 }
 
 /* The cluster may be healthy but out of reach, so no node that serves is restarted. An empty
- * machine could not vote, and is left for a restore. */
+ * machine could not vote, and is left for a restore. But a node on trial may be out of reach
+ * because of its settings, and the edit must be reversible. */
 static void outage_plan(struct planner *p)
 {
     bool answers = false;
@@ -89,9 +90,10 @@ static void outage_plan(struct planner *p)
     EACH_MACHINE (m, p) {
         answers |= m->answers;
         has_data |= m->has_data;
-        if (m->answers && (m->service == PLAN_STOPPED
-                               ? m->has_data
-                               : m->service == PLAN_STARTING && (m->changes & PLAN_SETTINGS)))
+        if (m->answers &&
+            (m->service == PLAN_STOPPED
+                 ? m->has_data
+                 : (m->service == PLAN_STARTING || m->is_on_trial) && (m->changes & PLAN_SETTINGS)))
             p->installed |= bit_of(p, m);
     }
     certificates_plan(p);
@@ -319,9 +321,10 @@ static bool members_restart(struct planner *p)
                 "the members need a restart, which is not safe while %s is down. Repair it, "
                 "or replace it in " DESCRIPTION_FILE,
                 m->name);
-    for (int is_leader = 0; is_leader <= 1; is_leader++)
+    /* A node on trial may be unhealthy, which would hold up the restart of any other. */
+    for (int rank = 0; rank <= 2; rank++)
         EACH_MACHINE (m, p) {
-            if (!(due & bit_of(p, m)) || m->is_leader != is_leader)
+            if (!(due & bit_of(p, m)) || (m->is_on_trial ? 0 : m->is_leader ? 2 : 1) != rank)
                 continue;
             p->up &= ~bit_of(p, m);
             struct plan_step *step = step_add(p, PLAN_RESTART, bit_of(p, m));
@@ -354,7 +357,7 @@ static void changes_plan(struct planner *p)
         }
     members_start(p);
     bool is_complete = is_as_recorded && membership_plan(p);
-    step_add(p, PLAN_REVOKE, p->leaving != leaving ? listed : 0);
+    step_add(p, PLAN_REVOKE, p->leaving != leaving && !p->facts->has_outside_ca ? listed : 0);
     if (!is_complete)
         return;
     step_add(p, PLAN_DISTRUST, needs_old_ca ? distrusting : 0);

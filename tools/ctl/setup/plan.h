@@ -62,6 +62,7 @@ struct plan_machine {
     bool has_data;
     enum plan_service service;
     unsigned changes;
+    bool is_on_trial; /* `apply` has restarted it, and has not seen it do well since */
 
     /* From the cluster. */
     enum plan_membership membership;
@@ -76,6 +77,7 @@ struct plan_facts {
     size_t count;
     bool has_cluster; /* a leader has responded */
     bool has_witness;
+    bool has_outside_ca;
     bool is_fenced;
     const char *stranger; /* a member that is none of these machines; NULL: none */
     bool has_unknown_voter;

@@ -264,10 +264,11 @@ static bool files_add(struct adoption *a)
         const char *from = str_format("%s/%s", a->machines[0].name, name);
         file_add(d, str_format("files/%s", name), files_get(&d->files, from), 0600);
     }
+    deployment_ignore_secrets(d);
     file_add(d, DESCRIPTION_FILE, slice_of_text(description_of(a)), 0644);
     file_add(d, "operator/" LEDGER_FILE, slice_of_text(d->ledger.text), 0644);
     return d->is_dry ? description_parse(&d->description, DESCRIPTION_FILE,
-                                         files_text(&d->files, DESCRIPTION_FILE), d->error)
+                                         files_get(&d->files, DESCRIPTION_FILE), d->error)
                      : files_commit(&d->files, d->error);
 }
 

@@ -180,6 +180,43 @@ struct slice remote_file(const struct remote *r, const char *name)
     return (struct slice){ 0 };
 }
 
+/* Runs a script in which $path is set. */
+static const char *path_run(struct remote *r, const char *path, const char *script,
+                            struct error *error)
+{
+    return remote_run(r,
+                      str_format("cd /; path=$(echo %s | base64 -d)\n%s",
+                                 base64_encode(slice_of_text(path)), script),
+                      error);
+}
+
+bool remote_read(struct remote *r, const char *path, struct slice *ret_contents,
+                 struct error *error)
+{
+    const char *text = path_run(
+        r, path,
+        str_format(
+            "text=$(sudo -u holdfast head -c %d -- \"$path\" 2>/dev/null | base64 | tr -d '\\n')\n"
+            "[ -n \"$text\" ] || { echo \"$path is missing or empty, or the user holdfast cannot "
+            "read it\"; false; }\n"
+            "echo \"$text\"",
+            FILES_BYTES_MAX),
+        error);
+    *ret_contents = text ? contents_decode(text) : (struct slice){};
+    return text != nullptr;
+}
+
+bool remote_check_writable(struct remote *r, const char *path, struct error *error)
+{
+    return path_run(
+               r, path,
+               "[ ! -d \"$path\" ] || { echo \"$path is a directory\"; false; }\n"
+               "[ -e \"$path\" ] || path=$(dirname \"$path\")\n"
+               "sudo -u holdfast test -w \"$path\" 2>/dev/null ||\n"
+               "{ echo \"$path is missing, or the user holdfast cannot write to it\"; false; }",
+               error) != nullptr;
+}
+
 /* A copy may preserve the modification time, but not the status change time. */
 bool remote_files_age(struct remote *r, const char *names, uint64_t *ret_age_ms,
                       struct error *error)
@@ -221,13 +258,10 @@ bool remote_install(struct remote *r, const struct file *files, bool restarts, s
 bool remote_data_read(struct remote *r, const char *dir, struct remote_data *ret_data,
                       struct error *error)
 {
-    const char *shown =
-        remote_run(r,
-                   str_format("cd /; dir=$(echo %s | base64 -d)\n"
-                              "holdfastctl data-dir show \"$dir\" 2>/dev/null ||\n"
-                              "[ -e \"$dir/member/snap/db\" ] || echo 'State:   empty'",
-                              base64_encode(slice_of_text(dir))),
-                   error);
+    const char *shown = path_run(r, dir,
+                                 "holdfastctl data-dir show \"$path\" 2>/dev/null ||\n"
+                                 "[ -e \"$path/member/snap/db\" ] || echo 'State:   empty'",
+                                 error);
     char state[16] = "";
     if (shown == NULL)
         return false;

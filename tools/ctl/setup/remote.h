@@ -39,6 +39,11 @@ bool remote_lock(struct remote *r, struct error *error) MUST_USE;
 bool remote_fetch(struct remote *r, struct error *error) MUST_USE;
 struct slice remote_file(const struct remote *r, const char *name); /* as files_get */
 
+/* These act as the service's user, but outside its sandbox. The file to write need not exist. */
+bool remote_read(struct remote *r, const char *path, struct slice *ret_contents,
+                 struct error *error) MUST_USE;
+bool remote_check_writable(struct remote *r, const char *path, struct error *error) MUST_USE;
+
 /* Finds how long ago any of these files, separated by spaces, last changed. The resolution is one
  * second. Missing files are ignored. */
 bool remote_files_age(struct remote *r, const char *names, uint64_t *ret_age_ms,

@@ -1,7 +1,9 @@
 /* The URLs in cluster.yaml. They name their files by the paths on the machines, and have every
  * option that their test took from the operator's shell, which the service does not share. */
+#include <inttypes.h>
 #include <stdio.h>
 
+#include "base/checksum.h"
 #include "tools/ctl/setup/deployment.h"
 
 #define SHARED_DIR CONTEXT_NODE_DIR "/"
@@ -61,26 +63,36 @@ static const char *file_share(struct deployment *d, const char *key, const struc
     return str_format(SHARED_DIR "%s", name);
 }
 
-/* Keeps the operator's comments and layout. The URL may also appear in a comment or as part of
- * another, so the parser decides which occurrence is the setting. */
-static bool description_rewrite(struct deployment *d, const char *key, const char *url)
+static const char *digest_of(const struct deployment *d, const char *key)
 {
-    static struct description edited; /* large */
-    struct error ignored;
-    const char *text = files_text(&d->files, DESCRIPTION_FILE);
-    const char *old = description_quote(description_value(&d->description, NULL, key));
-    for (const char *at = strstr(text, old); at != NULL; at = strstr(at + 1, old)) {
-        const char *attempt = str_format("%.*s%s%s", (int)(at - text), text, description_quote(url),
-                                         at + strlen(old));
-        if (!description_parse(&edited, DESCRIPTION_FILE, attempt, &ignored) ||
-            !str_equal(description_value(&edited, NULL, key), url))
-            continue;
-        d->description = edited;
-        files_put(&d->files, DESCRIPTION_FILE, slice_of_text(attempt), 0644);
+    const char *url = description_value(&d->description, nullptr, key);
+    return str_format("%016" PRIx64, checksum(slice_of_text(url), checksum(slice_of_text(key), 0)));
+}
+
+void repository_url_recall(struct deployment *d, const char *key)
+{
+    for (const struct ledger_event *e = d->ledger.first; e; e = e->next)
+        if (e->kind == LEDGER_COMPLETED && str_equal(e->fields[0], digest_of(d, key)) &&
+            description_setting(&d->description, nullptr, key))
+            description_set(&d->description, key, str_of_hex(e->fields[1]));
+}
+
+/* Only `init` writes the description, whose lines it therefore knows. */
+static bool url_record(struct deployment *d, const char *key, const char *url)
+{
+    const char *old = description_value(&d->description, nullptr, key);
+    if (!d->imports_files) {
+        ledger_add(&d->ledger, LEDGER_COMPLETED, digest_of(d, key), str_hex(slice_of_text(url)));
+        description_set(&d->description, key, url);
         deployment_note(d, str_format("Set %s to %s, as it was tested", key, url));
         return true;
     }
-    return error_set(d->error, "the test took options from this shell; write the URL as %s", url);
+    const struct slice text =
+        slice_of_text(str_replace(files_text(&d->files, DESCRIPTION_FILE),
+                                  str_format("%s: %s\n", key, description_quote(old)),
+                                  str_format("%s: %s\n", key, description_quote(url))));
+    files_put(&d->files, DESCRIPTION_FILE, text, 0644);
+    return description_parse(&d->description, DESCRIPTION_FILE, text, d->error);
 }
 
 const char *repository_url_complete(struct deployment *d, const char *key)
@@ -104,6 +116,5 @@ const char *repository_url_complete(struct deployment *d, const char *key)
     }
     if (error_is_set(&p.warning))
         fprintf(stderr, "Warning: %s: %s\n", key, p.warning.message);
-    return str_equal(url, given) || description_rewrite(d, key, url) ? str_format("%s", p.url)
-                                                                     : NULL;
+    return str_equal(url, given) || url_record(d, key, url) ? str_format("%s", p.url) : NULL;
 }

@@ -67,8 +67,8 @@ const char *steps_describe(const struct apply *a, const struct plan_step *step)
     case PLAN_REMOVE:
         return str_format("Remove the member %s (%s)", m->name, m->host);
     case PLAN_RETIRE:
-        return str_format("Stop %s (%s) if it answers, and revoke its certificates", m->name,
-                          m->host);
+        return str_format("Stop %s (%s) if it answers%s revoke its certificates", m->name, m->host,
+                          a->facts.has_outside_ca ? ". Your CA must" : ", and");
     case PLAN_RESTART:
         break;
     }
@@ -91,6 +91,9 @@ static bool files_install(struct apply *a, const struct plan_machine *m, const c
         *link = str_alloc(sizeof **link);
         **link = (struct file){ name, contents, deployment_mode_of(name), .next = NULL };
     }
+    struct file record = { DEPLOYMENT_ROLLOUT_FILE, slice_of_text(gate_record(a, m)), 0644,
+                           .next = NULL };
+    *link = restarts ? &record : nullptr;
     return remote_install(remote_of(a, m), first, restarts, a->deployment.error);
 }
 
@@ -133,15 +136,26 @@ static void regions_record(struct apply *a)
     }
 }
 
+static bool has_files(struct apply *a, const struct plan_machine *m, const char *names)
+{
+    for (const char *name; (name = str_next(&names, ',')) != nullptr;)
+        if (!slice_equal(remote_file(remote_of(a, m), name),
+                         files_get(&a->deployment.files, str_format("%s/%s", m->name, name))))
+            return false;
+    return true;
+}
+
 bool steps_record(struct apply *a, bool is_applied)
 {
     if (!is_applied)
         regions_record(a);
     if (!deployment_commit(&a->deployment, is_applied))
         return false;
-    EACH_MACHINE_IN (m, a, UINT64_MAX)
-        if (m->answers && !files_install(a, m, LEDGER_FILE "," DESCRIPTION_FILE, "", false))
+    EACH_MACHINE_IN (m, a, UINT64_MAX) {
+        const char *names = deployment_record_files(&a->deployment);
+        if (m->answers && !has_files(a, m, names) && !files_install(a, m, names, "", false))
             return false;
+    }
     return true;
 }
 
@@ -289,7 +303,8 @@ static bool others_reach_witness(struct apply *a, const struct plan_machine *m)
 static bool node_restart(struct apply *a, const struct plan_machine *m, bool needs_witness)
 {
     struct ctl_error why;
-    if (m->membership != PLAN_OUTSIDE && !rolling_wait_until_healthy(&a->ctl, &why))
+    bool is_broken = m->is_on_trial && !is_ready(a, m); /* waiting would not heal it */
+    if (m->membership != PLAN_OUTSIDE && !is_broken && !rolling_wait_until_healthy(&a->ctl, &why))
         return error_set(a->deployment.error, "%s was not restarted: %s", m->name,
                          why.cause.message);
     if (needs_witness && !others_reach_witness(a, m))

@@ -6,7 +6,9 @@
 #include <stdlib.h>
 
 #include "base/arena.h"
+#include "base/buffer.h"
 #include "base/flags.h"
+#include "base/number.h"
 #include "tools/ctl/cli/error.h"
 
 void *str_alloc(size_t size)
@@ -60,6 +62,38 @@ bool str_list_has(const char *list, const char *item)
         if (slice_is_text(each, item))
             return true;
     return false;
+}
+
+bool str_has_line(const char *text, const char *line)
+{
+    return strstr(str_format("\n%s\n", text), str_format("\n%s\n", line)) != nullptr;
+}
+
+const char *str_replace(const char *text, const char *old, const char *new)
+{
+    size_t count = 0;
+    for (const char *at = text; (at = strstr(at, old)) != nullptr; at += strlen(old))
+        count++;
+    size_t size = strlen(text) + count * strlen(new) + 1;
+    struct buffer result = buffer_text(str_alloc(size), size);
+    for (const char *at; (at = strstr(text, old)) != nullptr; text = at + strlen(old))
+        buffer_add_format(&result, "%.*s%s", (int)(at - text), text, new);
+    buffer_add_text(&result, text);
+    return (const char *)result.data;
+}
+
+const char *str_hex(struct slice bytes)
+{
+    struct buffer text = buffer_text(str_alloc(2 * bytes.size + 1), 2 * bytes.size + 1);
+    buffer_add_hex(&text, bytes);
+    return (const char *)text.data;
+}
+
+const char *str_of_hex(const char *digits)
+{
+    size_t size = strlen(digits) / 2;
+    char *text = str_alloc(size + 1);
+    return number_parse_hex((const uint8_t *)digits, size, (uint8_t *)text) ? text : "";
 }
 
 bool str_is_word(const char *text)

@@ -22,6 +22,13 @@ const char *str_next(const char **list, char separator);
 
 bool str_list_has(const char *list, const char *item); /* comma-separated */
 
+bool str_has_line(const char *text, const char *line);
+
+const char *str_replace(const char *text, const char *old, const char *new); /* everywhere */
+
+const char *str_hex(struct slice bytes);
+const char *str_of_hex(const char *digits); /* returns "" if they are invalid */
+
 /* Whether the text is safe in a path, a URL, a list and a shell command. */
 bool str_is_word(const char *text);
 

@@ -26,6 +26,7 @@ static const struct row {
     { "outage n1:cert n2:cert,starting n3:dead", "certify n1 n2", "no leader" },
     { "outage n1:new-ca,cert,crl,old-ca,settings", "trust n1; certify n1; revoke n1", "no leader" },
     { "outage n1:stopped n2:starting,settings n3:starting", "wake n1 n2", "no leader" },
+    { "outage n1:settings,trial n2:settings n3:trial", "wake n1", "no leader" },
     { "outage n1:dead n2:dead", "refused", "none of the machines" },
 
     /* Membership. */
@@ -41,6 +42,7 @@ static const struct row {
     { "n1 n2 n3:unlisted n4:new,dead", "refused", "does not reach n4" },
     { "n1 n2 n3:no-ssh n4:new", "refused", "does not reach n3" },
     { "n1 n2 n3:unlisted m3:new", "refused", "cannot be renamed" },
+    { "n1:settings n2:settings n3:settings,trial", "restart n3; restart n1; restart n2", NULL },
     { "n1 n2 n3:stopped,maintenance", "", NULL },
     { "n1 n2 n3:stopped,empty", "start n3", NULL },
 
@@ -101,6 +103,7 @@ static struct plan_machine machine_parse(const char *traits, const struct plan_m
                                                 : PLAN_RUNNING,
         .changes = IS("new") && !IS("starting") ? ~0u : 0,
         .is_leader = IS("leader"),
+        .is_on_trial = IS("trial"),
         .is_in_maintenance = IS("maintenance"),
         .replaces = IS("replaces") ? previous : NULL,
     };
