@@ -6,7 +6,7 @@ import { h, headRow, note, number, plural, span } from "./dom.js";
 import { summary } from "./kubernetes.js";
 import { readEach } from "./visit.js";
 
-const COMPARED = 20000; // leases: the list has no TTLs, so each takes a request
+const COMPARED = 5000; // leases: the list has no TTLs, so each takes a request
 const SHOWN = 200;
 const KEYS_SHOWN = 20; // of each lease in the list
 const LOCKS_SHOWN = 50;
@@ -20,8 +20,10 @@ export function isLockKey(key, id) {
 }
 
 // Returns those that have not ended.
-async function readLeases(visit, ids, withKeys) {
+async function readLeases(visit, ids, withKeys, progress) {
+  let count = 0;
   const leases = await readEach(ids, async (id) => {
+    if (++count % 50 === 0) progress?.(`Loading lease ${number(count)} of ${number(ids.length)}…`);
     const response = await visit.call("/v3/lease/timetolive", { ID: id, keys: withKeys });
     const left = Number(response.TTL ?? 0);
     return { id, left, endsAt: Date.now() + 1000 * left, granted: Number(response.grantedTTL ?? 0), keys: (response.keys ?? []).map(decode) };
@@ -37,9 +39,9 @@ async function readLock(visit, prefix) {
   return holder && { prefix, holder: decode(holder.key), value: decode(holder.value), lease: holder.lease, waiting: Number(response.count) - 1 };
 }
 
-async function readAll(visit) {
+async function readAll(visit, progress) {
   const all = ((await visit.call("/v3/lease/leases")).leases ?? []).map((l) => l.ID ?? "0");
-  const ids = all.length <= SHOWN ? all : (await readLeases(visit, all.slice(0, COMPARED), false)).slice(0, SHOWN).map((l) => l.id);
+  const ids = all.length <= SHOWN ? all : (await readLeases(visit, all.slice(0, COMPARED), false, progress)).slice(0, SHOWN).map((l) => l.id);
   const leases = await readLeases(visit, ids, true);
   const prefixes = [...new Set(leases.flatMap((l) => l.keys.filter((key) => isLockKey(key, l.id)))
     .map((key) => key.slice(0, key.lastIndexOf("/") + 1)))].sort();

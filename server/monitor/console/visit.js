@@ -71,15 +71,17 @@ export class Visit {
   }
 
   // Shows a view whose data comes from one function, with its title, the data's age and a Reload button.
-  //   read(visit)   returns the data. It runs again every `periodMs` (0: only on request), or less often if it is slow.
+  //   read(visit, progress)  returns the data. It runs again every `periodMs` (0: only on request), or less often if
+  //                 it is slow. Until the first one ends, progress(text) replaces "Loading…".
   //   render(data)  returns the content. After an error, the last data stays, unless the user may no longer read it.
   //   denial(error, reload)  optionally returns what is shown in that case.
   // Returns a function that draws the view again.
   present(root, { title, read, render, denial, periodMs = PERIOD_MS }) {
-    let reading, last, error;
+    let reading, last, error, status = "Loading…";
+    const progress = (text) => { status = text; if (!last) draw(); };
     const draw = () => show(root,
       h("div", { class: "section-head" }, h("h1", null, title), freshness(last?.at, reload)),
-      error ? (isDenied(error) && denial?.(error, reload)) || note(describe(error)) : !last && h("p", { class: "quiet" }, "Loading…"),
+      error ? (isDenied(error) && denial?.(error, reload)) || note(describe(error)) : !last && h("p", { class: "quiet" }, status),
       last && h("div", { class: "content", "data-key": "content" }, render(last.data)));
     const reload = async () => {
       reading?.end();
@@ -87,7 +89,7 @@ export class Visit {
       do {
         const at = Date.now();
         try {
-          [last, error] = [{ data: await read(reading), at }, undefined];
+          [last, error] = [{ data: await read(reading, progress), at }, undefined];
         } catch (failure) {
           [last, error] = [isDenied(failure) ? undefined : last, failure];
         }
