@@ -62,6 +62,9 @@ def test_in_a_terminal(cluster):
     seen = b""
     while b"SLOWEST" not in seen:
         seen += os.read(terminal, 4096)
+    os.write(terminal, b"w")
+    while b"PREFIX (1 MIN)" not in seen:
+        seen += os.read(terminal, 4096)
     os.write(terminal, b"q")
     while b"\x1b[?1049l" not in seen:
         seen += os.read(terminal, 4096)

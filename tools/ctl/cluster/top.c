@@ -54,7 +54,7 @@ static void screen_close(const struct termios *before)
     tcsetattr(STDIN_FILENO, TCSANOW, before);
 }
 
-/* Draws as many lines as fit on the screen. */
+/* Draws as many lines as fit on the screen, and the keys below them. */
 static void screen_draw(const char *text)
 {
     struct winsize size;
@@ -65,7 +65,7 @@ static void screen_draw(const char *text)
         printf("%.*s\x1b[K\n", (int)(end - text), text);
         text = *end == '\0' ? end : end + 1;
     }
-    fputs("\x1b[J", stdout);
+    fputs("q: quit  w: who is busy, or everything\x1b[J", stdout);
     fflush(stdout);
 }
 
@@ -103,13 +103,15 @@ static char *frame_of(const struct top *t, const struct ctl_error *error, bool i
     return fclose(out) == 0 ? text : NULL;
 }
 
-/* Waits for the interval to elapse or a key to be pressed; q quits. */
-static void wait_for_key(uint64_t interval_ms)
+/* Waits for the interval to elapse or a key to be pressed. */
+static void wait_for_key(struct top *t, uint64_t interval_ms)
 {
     struct pollfd keys = { .fd = STDIN_FILENO, .events = POLLIN };
-    char key;
+    char key = '\0';
     if (poll(&keys, 1, (int)interval_ms) > 0 && (read(STDIN_FILENO, &key, 1) <= 0 || key == 'q'))
         should_quit = 1;
+    if (key == 'w')
+        t->shows_only_traffic = !t->shows_only_traffic;
 }
 
 static void show_live(struct survey *survey, struct top *t, uint64_t interval_ms)
@@ -126,7 +128,7 @@ static void show_live(struct survey *survey, struct top *t, uint64_t interval_ms
         screen_draw(frame ? frame : "");
         free(frame);
         /* Rates need two samples, so take the second one early. */
-        wait_for_key(ok && is_first ? 500 : interval_ms);
+        wait_for_key(t, ok && is_first ? 500 : interval_ms);
     }
     screen_close(&before);
 }
@@ -173,7 +175,7 @@ const struct ctl_command ctl_top_command = {
     .details =
         "On a terminal, refreshes until you press q. Otherwise, or with -w json, prints the\n"
         "statistics for one interval. Works even if the cluster has no leader.\n"
-        "Root also sees which clients and prefixes were busiest in the last minute.",
+        "Root also sees which clients and prefixes were busiest in the last minute (press w).",
     .examples = "holdfastctl top\n"
                 "holdfastctl top -w json --interval 10s",
     .has_json = true,

@@ -18,6 +18,7 @@ struct top {
     const struct health *health;
     struct top_member members[HEALTH_MEMBERS_MAX];
     size_t count;
+    bool shows_only_traffic; /* below the assessment, for a screen that has no space for all */
 };
 
 /* Prints one frame. Rates are computed from the last two responses. */

@@ -413,6 +413,10 @@ static void show_sparklines(FILE *out, const struct top *t)
 void top_show(FILE *out, const struct top *t, bool is_colored)
 {
     show_health(out, t->health, is_colored);
+    if (t->shows_only_traffic) {
+        top_show_traffic(out, t->health);
+        return;
+    }
     show_backup(out, t->health);
     fputc('\n', out);
     show_members(out, t);
@@ -421,8 +425,8 @@ void top_show(FILE *out, const struct top *t, bool is_colored)
     fputc('\n', out);
     show_methods(out, t);
     fputc('\n', out);
-    top_show_traffic(out, t->health);
     show_slowest(out, t);
+    top_show_traffic(out, t->health);
 }
 
 /* ---- JSON ---- */

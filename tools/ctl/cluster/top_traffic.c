@@ -51,14 +51,14 @@ static void flows_show(FILE *out, const char *title, const struct health_flows *
                 ctl_rows_set(&rows, row, FIRST_COUNT + i, "%.0f", shown[row]->counts[i]);
         }
     }
-    ctl_rows_print_columns(out, rows, FIRST_COUNT);
     fputc('\n', out);
+    ctl_rows_print_columns(out, rows, FIRST_COUNT);
 }
 
 void top_show_traffic(FILE *out, const struct health *h)
 {
     if (h->is_restricted)
-        fputs("Only root can see which clients and prefixes are busy.\n\n", out);
+        fputs("\nOnly root can see which clients and prefixes are busy.\n", out);
     if (!h->has_traffic)
         return;
     flows_show(out, "CLIENT (1 MIN)", &h->clients, flow_describe_client);
