@@ -191,7 +191,8 @@ static enum ctl_exit backup_status_run(struct ctl *ctl)
     size_t problems = 0;
     uint64_t old_index = 0;
     struct output o = output_begin(ctl);
-    ctl_flag_default(&ctl->args, &source_timeout_flag, "0s"); /* an outage is a status too */
+    if (!ctl_flag_is_given(&ctl->args, &source_timeout_flag)) /* an outage is a status too */
+        ctl_flag_override(&ctl->args, &source_timeout_flag)->ms = 0;
     bool ok = source_open(&s, ctl, &error) &&
               source_extend_recent(&s, RETENTION_DEFAULT.window_ms, &old_index, &error);
     if (ok) {
