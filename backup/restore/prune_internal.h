@@ -1,5 +1,5 @@
-/* prune_internal.h: shared by prune.c, which prunes one timeline, prune_policy.c, which finds and
- * records its policy, and prune_ended.c, which goes through the ended ones. */
+/* prune_internal.h: shared by prune.c, which prunes one timeline, the files that find its policy
+ * and its restore points, and prune_ended.c, which goes through the ended timelines. */
 #ifndef BACKUP_RESTORE_PRUNE_INTERNAL_H
 #define BACKUP_RESTORE_PRUNE_INTERNAL_H
 
@@ -46,6 +46,15 @@ static inline bool repository_failed(struct prune *p)
 {
     return repository_explain(p->catalog->repository, p->error);
 }
+
+static inline bool catalog_failed(struct prune *p)
+{
+    return error_copy(p->error, p->catalog->error);
+}
+
+bool prune_restore_points_find(struct prune *p) MUST_USE;
+/* Restore points come and go, so their number does not show a change. */
+uint64_t prune_restore_points_sum(const struct restore_point *points, size_t count);
 
 bool prune_policy_find(struct prune *p) MUST_USE;
 bool prune_policy_save(struct prune *p, enum repository_err tolerated) MUST_USE;

@@ -14,7 +14,7 @@ import types
 
 import pytest
 
-from harness import s3
+from harness import layout, s3
 from harness.backup import Backup, restore_member, wait_archived
 from harness.bench import Bench
 from harness.cluster import BUILD, IS_SANITIZED, Cluster, Node, ctl, holdfastctl, run, shut_down, wait_until
@@ -99,6 +99,7 @@ def recorded(tmp_path_factory):
         [node] = cluster.nodes
         node.flags += ["--backup-repository", bucket.url, f"--backup-heartbeat-timeout={HEARTBEAT_TIMEOUT_S}s",
                        "--backup-shutdown-timeout=1m", *(f"--backup-keys={path}" for path in keys)]
+        node.flags.append("--backup-base-interval=300h")  # a twelfth of it is over a day, so none comes early
         if keys:
             node.flags.append("--if-empty=restore")  # or it would refuse a key that decrypts
         ctl("backup", "init", "--repository", bucket.url)
@@ -188,6 +189,23 @@ def test_automatic_restore(day):
     day.node.flags.append("--if-empty=restore")
     with measured(day, f"automatic restore, with a heartbeat timeout of {HEARTBEAT_TIMEOUT_S} s", REQUESTS_MAX):
         wait_serving(day.node.start().wait_ready())
+
+
+@pytest.mark.skipif(IS_SANITIZED, reason="its clock cannot be set back")
+def test_a_log_that_is_slow_to_replay_gets_an_early_base_backup(tmp_path):
+    with Cluster(1, ["--backup-repository", f"file://{tmp_path}"], node_class=PastNode) as cluster:
+        [node] = cluster.nodes
+        node.set_back(3)
+        wait_archived(cluster.start())
+        node.stop()
+        node.set_back(0)
+        put(cluster.start(), "key", "value")
+        wait_archived(cluster)
+        assert len(layout.manifests(tmp_path)) == 1
+        with Rpc(node) as rpc:
+            for _ in range(130):
+                rpc.put(b"large", os.urandom(1 << 20))
+        wait_until(lambda: len(layout.manifests(tmp_path)) == 2, "no early base backup")
 
 
 def test_the_leader_bundles_its_segments():
