@@ -228,11 +228,18 @@ static bool culprit_find(struct node_quota *n, struct quotas *quotas, struct sli
            summary.bytes >= growth->quota_bytes / EVIDENCE_PER_QUOTA;
 }
 
+/* The alarm outlasts a full store, until it has been well below its quota for a while. */
+static enum verdict_fill store_fill(const struct node *node)
+{
+    if (machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MARGIN))
+        return VERDICT_PAST_HALF_MARGIN;
+    return node_space_alarm(node, 0) == MACHINE_ALARM_NONE ? VERDICT_BELOW_LIMIT : VERDICT_IN_MARGIN;
+}
+
 static void review(struct node_quota *n, struct quotas *quotas, bool is_full)
 {
     struct node *node = n->node;
-    struct quota_verdict on_scope = verdict_on_scope(
-        node->options.quota_bytes, machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MARGIN));
+    struct quota_verdict on_scope = verdict_on_scope(node->options.quota_bytes, store_fill(node));
     struct draft d;
     struct slice culprit;
     d.count = 0;

@@ -2,15 +2,14 @@
 
 #include "base/number.h"
 
-/* The time that a whole margin would last. */
-constexpr uint64_t QUICK_S = 60;
-constexpr uint64_t TRICKLE_S = 24 * 3600;
 constexpr uint64_t LIMIT_MARGIN_BYTES_MIN = 64 << 10;
 
-static uint32_t cleanup_rate(uint64_t margin_bytes, bool is_half_used)
+static uint32_t cleanup_rate(uint64_t margin_bytes, enum verdict_fill fill)
 {
-    uint64_t rate = margin_bytes / (is_half_used ? TRICKLE_S : QUICK_S);
-    return (uint32_t)min_u64(max_u64(rate, 1), UINT32_MAX);
+    static const uint64_t seconds_per_margin[] = {
+        [VERDICT_BELOW_LIMIT] = 1, [VERDICT_IN_MARGIN] = 60, [VERDICT_PAST_HALF_MARGIN] = 24 * 3600
+    };
+    return (uint32_t)min_u64(max_u64(margin_bytes / seconds_per_margin[fill], 1), UINT32_MAX);
 }
 
 static bool is_reached(int64_t usage, uint64_t limit)
@@ -33,11 +32,11 @@ struct quota_verdict verdict_on_limit(struct quota *q)
         m->low_bytes = m->usage.bytes;
     uint64_t margin = max_u64(verdict_margin_bytes(q->bytes_max), LIMIT_MARGIN_BYTES_MIN);
     bool is_half_used = is_measured && is_reached(m->usage.bytes - m->low_bytes, margin / 2);
-    return (struct quota_verdict){ true, cleanup_rate(margin, is_half_used) };
+    enum verdict_fill fill = is_half_used ? VERDICT_PAST_HALF_MARGIN : VERDICT_IN_MARGIN;
+    return (struct quota_verdict){ true, cleanup_rate(margin, fill) };
 }
 
-struct quota_verdict verdict_on_scope(uint64_t quota_bytes, bool is_half_margin_used)
+struct quota_verdict verdict_on_scope(uint64_t quota_bytes, enum verdict_fill fill)
 {
-    return (struct quota_verdict){ true, cleanup_rate(verdict_margin_bytes(quota_bytes),
-                                                      is_half_margin_used) };
+    return (struct quota_verdict){ true, cleanup_rate(verdict_margin_bytes(quota_bytes), fill) };
 }

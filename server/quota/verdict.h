@@ -17,10 +17,12 @@ static inline uint64_t verdict_margin_bytes(uint64_t limit_bytes)
     return limit_bytes / 10;
 }
 
+enum verdict_fill { VERDICT_BELOW_LIMIT, VERDICT_IN_MARGIN, VERDICT_PAST_HALF_MARGIN };
+
 /* For an operator's quota. Updates q->meter.low_bytes. */
 struct quota_verdict verdict_on_limit(struct quota *q);
 
 /* For a scope of the NOSPACE alarm, given the quota of the store. */
-struct quota_verdict verdict_on_scope(uint64_t quota_bytes, bool is_half_margin_used);
+struct quota_verdict verdict_on_scope(uint64_t quota_bytes, enum verdict_fill fill);
 
 #endif
