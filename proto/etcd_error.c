@@ -24,5 +24,7 @@ enum etcd_error etcd_error_of_text(struct slice text)
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
         if (slice_is_text(text, errors[i].text))
             return (enum etcd_error)i;
-    return ETCD_E_UNHEALTHY;
+    /* This one goes on to name its prefix. */
+    return slice_has_prefix(text, slice_of_text(errors[ETCD_E_QUOTA].text)) ? ETCD_E_QUOTA
+                                                                            : ETCD_E_UNHEALTHY;
 }

@@ -52,3 +52,9 @@ Test(etcd_error, texts_and_codes_are_etcds)
     }
     cr_assert_eq(etcd_error_status(ETCD_OK), GRPC_OK);
 }
+
+Test(etcd_error, a_full_quota_is_recognised_whatever_its_prefix)
+{
+    cr_assert_eq(etcd_error_of_text(slice_of_text("holdfast: prefix quota exceeded: a/")),
+                 ETCD_E_QUOTA);
+}
