@@ -233,7 +233,8 @@ static enum verdict_fill store_fill(const struct node *node)
 {
     if (machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MARGIN))
         return VERDICT_PAST_HALF_MARGIN;
-    return node_space_alarm(node, 0) == MACHINE_ALARM_NONE ? VERDICT_BELOW_LIMIT : VERDICT_IN_MARGIN;
+    return node_space_alarm(node, 0) == MACHINE_ALARM_NONE ? VERDICT_BELOW_LIMIT
+                                                           : VERDICT_IN_MARGIN;
 }
 
 static void review(struct node_quota *n, struct quotas *quotas, bool is_full)

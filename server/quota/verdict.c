@@ -6,9 +6,9 @@ constexpr uint64_t LIMIT_MARGIN_BYTES_MIN = 64 << 10;
 
 static uint32_t cleanup_rate(uint64_t margin_bytes, enum verdict_fill fill)
 {
-    static const uint64_t seconds_per_margin[] = {
-        [VERDICT_BELOW_LIMIT] = 1, [VERDICT_IN_MARGIN] = 60, [VERDICT_PAST_HALF_MARGIN] = 24 * 3600
-    };
+    static const uint64_t seconds_per_margin[] = { [VERDICT_BELOW_LIMIT] = 1,
+                                                   [VERDICT_IN_MARGIN] = 60,
+                                                   [VERDICT_PAST_HALF_MARGIN] = 24 * 3600 };
     return (uint32_t)min_u64(max_u64(margin_bytes / seconds_per_margin[fill], 1), UINT32_MAX);
 }
 

@@ -422,8 +422,11 @@ static void alarm_compare(struct scenario_run *s, enum alarm_state state)
 
 static void store_start(struct scenario_run *s)
 {
-    for (uint32_t node = 0; node < NODES; node++)
+    for (uint32_t node = 0; node < NODES; node++) {
         scenario_host(s, node)->flags.quota_bytes = STORE_QUOTA_BYTES;
+        /* With the pauses that a seed may choose, deleting the runaway's keys takes minutes. */
+        scenario_host(s, node)->slices = (struct keyspace_slices)KEYSPACE_SLICES_DEFAULT;
+    }
     scenario_start(s);
     for (int i = 0; i < 300; i++) {
         char key[KEY_BYTES];

@@ -25,7 +25,8 @@ Test(verdict, cleaning_up_slows_down_halfway_through_the_margin)
     cr_assert_eq(verdict_on_scope(LIMIT, VERDICT_BELOW_LIMIT).cleanup_bytes_per_s, LIMIT / 10);
     cr_assert_eq(verdict_on_scope(LIMIT, VERDICT_IN_MARGIN).cleanup_bytes_per_s, QUICK);
     cr_assert_eq(verdict_on_scope(LIMIT, VERDICT_PAST_HALF_MARGIN).cleanup_bytes_per_s, TRICKLE);
-    cr_assert_eq(verdict_on_scope(0, VERDICT_PAST_HALF_MARGIN).cleanup_bytes_per_s, 1, "0 would mean no limit");
+    cr_assert_eq(verdict_on_scope(0, VERDICT_PAST_HALF_MARGIN).cleanup_bytes_per_s, 1,
+                 "0 would mean no limit");
 }
 
 Test(verdict, a_prefix_far_over_its_quota_can_be_cleaned_up)
