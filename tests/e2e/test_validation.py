@@ -62,7 +62,8 @@ def test_a_file_of_keys_may_have_a_bom_and_crlf():
     pathlib.Path("prod/files").mkdir()
     pathlib.Path("prod/files/key").write_text(f"\ufeff{'ab' * 32}\r\n")
     pathlib.Path("prod/files/password").write_text(f"\ufeff{'x' * 72}\r\n")
-    assert generated(f"{HEAD}  encryption-key: file:/etc/holdfast/key\n  initial-root-password-file: /etc/holdfast/password\n")
+    assert generated(f"{HEAD}  encryption-key: file:/etc/holdfast/key\n"
+                     "  initial-root-password-file: /etc/holdfast/password\n")
 
 
 def test_a_mistake_is_named_with_its_line():
@@ -120,10 +121,11 @@ SIZES = ["1kB", "4 MiB", "8GB", "8GiB", "8G", "2TB", "80 %", "0%", "150%"]
 WORDS = ["yes", "no", "on", "off", "true", "none", "auto", "write", "writes", "warning", "revision", "restore", "wait",
          "1.2", "1.3", "TLS1.1", "epoll", "console", "root", "a,b", "a b", "''", "x" * 300, "[a, b]"]
 SPECIFIC = {
-    "urls": ["http://127.0.0.1:2379", "https://127.0.0.1:2380", "127.0.0.1:0", "http://127.0.0.1:0", "https://127.0.0.1:0",
-             "ftp://127.0.0.1:0", "http://127.0.0.1", "http://127.0.0.1:0/metrics"],
+    "urls": ["http://127.0.0.1:2379", "https://127.0.0.1:2380", "127.0.0.1:0", "http://127.0.0.1:0",
+             "https://127.0.0.1:0", "ftp://127.0.0.1:0", "http://127.0.0.1", "http://127.0.0.1:0/metrics"],
     "encryption-key": ["file:/etc/holdfast/key", "file:/etc/holdfast/junk", "/etc/holdfast/key", "file:key"],
-    "auth-token": ["simple", "jwt", *(f"jwt,sign-method={method},priv-key=/etc/holdfast/key" for method in ("HS256", "RS256"))],
+    "auth-token": ["simple", "jwt",
+                   *(f"jwt,sign-method={method},priv-key=/etc/holdfast/key" for method in ("HS256", "RS256"))],
     "password-file": ["/etc/holdfast/key", "/etc/holdfast/junk"],
     "cipher-suites": ["TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "ECDHE"],
     "log-output": ["stdout", "[stderr, stdout]", "/var/lib/holdfast/log", "stderror"],
@@ -143,7 +145,7 @@ def values_of(flag, rng):
 
 def why_it_does_not_start(directory):
     text = pathlib.Path("prod/n1/holdfast.yaml").read_text()
-    for old, new in zip((":2379", ":2380"), free_ports(2)):
+    for old, new in zip((":2379", ":2380"), free_ports(2), strict=True):
         text = text.replace(old, f":{new}")
     directory.mkdir()
     configuration, log = directory / "holdfast.yaml", directory / "log"
@@ -152,7 +154,8 @@ def why_it_does_not_start(directory):
     with log.open("ab") as out, subprocess.Popen([HOLDFASTD, "--config-file", configuration], stdout=out, stderr=out,
                                                  cwd=directory) as server:
         def serves():
-            return run([HOLDFASTCTL, "--socket", directory / "data/member/control.sock", "get", "a"], check=False).returncode == 0
+            socket = directory / "data/member/control.sock"
+            return run([HOLDFASTCTL, "--socket", socket, "get", "a"], check=False).returncode == 0
 
         try:
             wait_until(lambda: server.poll() is not None or serves(), f"it neither serves nor exits:\n{text}")

@@ -32,7 +32,7 @@ class OutsideCa(Operator):
     def create(self):
         self.sh("mkdir pki")
         for name in "company", "stranger":
-            self.sh(f"cd pki; openssl req -x509 {NEW_KEY} -subj /CN={name} -days 900 -keyout {name}.key -out {name}.crt")
+            self.sh(f"openssl req -x509 {NEW_KEY} -subj /CN={name} -days 900 -keyout pki/{name}.key >pki/{name}.crt")
         self.issue("intermediate", IS_CA, "company")
         members = " ".join(f"--member n{n}={host(n)},zone=z{n}" for n in (1, 2, 3))
         self.sh(f"""holdfastctl init {members} --backup none --out prod \

@@ -130,7 +130,8 @@ bool deployment_commit(struct deployment *d, bool is_applied)
                    d->description.digest, d->shared_files, user_name());
         d->is_edited = false;
     }
-    bool ok = deployment_generate(d) && repositories_mark(d) && files_commit(&d->files, d->error);
+    bool ok = deployment_generate_machines(d) && repositories_mark(d) &&
+              files_commit(&d->files, d->error);
     d->notes = "";
     return ok;
 }

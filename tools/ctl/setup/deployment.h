@@ -94,6 +94,7 @@ void deployment_advise(struct deployment *d, const char *paragraph); /* unless i
 
 /* Brings all generated files up to date. */
 bool deployment_generate(struct deployment *d) MUST_USE;
+bool deployment_generate_machines(struct deployment *d) MUST_USE; /* enough after a new event */
 
 /* Returns the comma-separated names of the files that each machine gets, and of those among them
  * that only `apply` and `pull` read. */

@@ -179,7 +179,7 @@ static bool certificates_generate(struct deployment *d)
     return operator_generate(d);
 }
 
-static bool machines_generate(struct deployment *d)
+bool deployment_generate_machines(struct deployment *d)
 {
     files_put(&d->files, "operator/" LEDGER_FILE, slice_of_text(d->ledger.text), 0644);
     for (size_t i = 0; i < d->description.machine_count; i++)
@@ -192,7 +192,7 @@ bool deployment_generate(struct deployment *d)
 {
     deployment_ignore_secrets(d);
     bool ok = repositories_prepare(d) && shared_files_record(d) && certificates_generate(d) &&
-              machines_generate(d);
+              deployment_generate_machines(d);
     d->renewals = "";
     return ok;
 }
