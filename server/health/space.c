@@ -45,9 +45,14 @@ static double written_under(const struct health *h, struct slice prefix)
     return flows_total(h->prefixes.items, h->prefixes.count, FLOW_WRITTEN_BYTES, prefix);
 }
 
-static bool is_majority(const struct health *h, double written_bytes)
+/* Clients and prefixes are summarized separately. The top writer is behind some writes if they are
+ * the majority, or if all other clients together have written less, give or take the rounding. */
+static bool is_top_writers(const struct health *h, double written_bytes)
 {
-    return 2 * written_bytes > written_under(h, (struct slice){});
+    const struct flow *writer = top_writer(&h->clients);
+    double all = written_under(h, (struct slice){});
+    return writer && (written_bytes > all / 2 ||
+                      written_bytes > all - writer->counts[FLOW_WRITTEN_BYTES] + all / 50);
 }
 
 static struct slice most_written(const struct health_flows *prefixes)
@@ -107,7 +112,7 @@ static struct slice growing_prefix(const struct health *h)
 static void growth_note(struct health *h, bool is_filling)
 {
     struct slice prefix = growing_prefix(h), busy = most_written(&h->prefixes);
-    bool is_written = prefix.size > 0 && is_majority(h, written_under(h, prefix));
+    bool is_written = prefix.size > 0 && is_top_writers(h, written_under(h, prefix));
     bool names_busy = (is_filling || prefix.size == 0) && !is_written && busy.size > 0;
     struct buffer text;
     if (!detail_begin(h, h->growth_detail, &text))
@@ -135,7 +140,7 @@ static void scopes_note(struct health *h, const Holdfastpb__MemberStatsResponse 
                           TERMINAL_BYTES(scope), i + 1 < report->n_nospace_prefixes ? "," : ".");
         written += written_under(h, scope);
     }
-    writer_describe(&text, h, is_majority(h, written));
+    writer_describe(&text, h, is_top_writers(h, written));
 }
 
 void health_check_nospace(const struct check *c)

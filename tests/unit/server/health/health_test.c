@@ -419,6 +419,28 @@ Test(health, the_culprit_is_named_only_while_it_writes)
     cr_assert(strstr(detail_of("quota"), "went to \"leases/\". Top writer: a"));
 }
 
+Test(health, the_only_writer_is_named_even_if_it_writes_more_elsewhere)
+{
+    Holdfastpb__Flow client = HOLDFASTPB__FLOW__INIT, logs = client, pods = client;
+    Holdfastpb__Flow *list[] = { &client, &logs, &pods };
+    Holdfastpb__Traffic traffic = {
+        .n_clients = 1, .clients = list, .n_prefixes = 2, .prefixes = list + 1
+    };
+    client.address = text("10.0.0.7");
+    client.written_bytes = 1000;
+    logs.prefix = pb_of_slice(slice_of_text("logs/"));
+    logs.written_bytes = 200;
+    pods.prefix = pb_of_slice(slice_of_text("pods/"));
+    pods.written_bytes = 800;
+    responses[0].stats.traffic = &traffic;
+    responses[0].stats.is_nospace_scoped = true;
+    responses[0].stats.nospace_prefixes = &logs.prefix;
+    responses[0].stats.n_nospace_prefixes = 1;
+    cr_assert(strstr(detail_of("alarms"), "Top writer: 10.0.0.7"));
+    client.written_bytes = 800; /* another client may have written the logs */
+    cr_assert_null(strstr(detail_of("alarms"), "10.0.0.7"));
+}
+
 Test(health, capacity)
 {
     set(0, "etcd_mvcc_db_total_size_in_use_in_bytes", 800);
