@@ -57,7 +57,7 @@ static bool is_top_writers(const struct health *h, double written_bytes)
 
 static struct slice most_written(const struct health_flows *prefixes)
 {
-    struct weighted_key keys[FLOWS_MAX];
+    struct weighted_key keys[FLOWS_MAX] = {};
     for (size_t i = 0; i < prefixes->count; i++)
         keys[i] = (struct weighted_key){ prefixes->items[i].prefix,
                                          (uint64_t)prefixes->items[i].counts[FLOW_WRITTEN_BYTES] };

@@ -650,9 +650,9 @@ Test(peer_codec, decoders_survive_corrupt_input)
     join.recipient_url = "http://h1:2380";
     join.is_manual = join.has_moved = true;
     decode_corrupted(peer_encode_join_query(&join), &prng);
-    decode_corrupted(peer_encode_join_response(&(struct peer_join_response){
-                         7, 8, "no", true, true, { 9, 2 }, true, true, 1, 5, 1, { "http://a:1" } }),
-                     &prng);
+    const struct peer_join_response joined = { 7,    8,    "no", true, true, { 9, 2 },        true,
+                                               true, true, 1,    5,    1,    { "http://a:1" } };
+    decode_corrupted(peer_encode_join_response(&joined), &prng);
     Holdfastpb__RpcRequest request = { PB_OF(rpc_request), .id = 7 };
     Holdfastpb__RpcResponse response = { PB_OF(rpc_response), .id = 7, .error = pb_string("error"),
                                          .index = 9 };
