@@ -36,7 +36,17 @@ def test_a_harmful_setting_reaches_one_member_and_is_reverted(machines):
     assert said.count("] Restart") == 1 and "from 80% to 2000" in said and "quota: " in said
     said = refusal(machines, f"echo '  scrub-interval: 1d' >>prod/cluster.yaml; {APPLY}")
     assert "] Restart" not in said and "--ignore quota" in said, "a later run must not take the damage for normal"
-    assert machines.sh(f"sed -i '/scrub/d; s/2kB/80%/' prod/cluster.yaml; {APPLY}").count("] Restart") == 1
+    said = refusal(machines, f"sed -i '/scrub/d; s/2kB/3kB/' prod/cluster.yaml; {APPLY}")
+    assert said.count("] Restart") == 1 and "--ignore quota" in said, "nor may a correction that cures nothing"
+    assert machines.sh(f"sed -i s/3kB/80%/ prod/cluster.yaml; {APPLY}").count("] Restart") == 1
+
+
+def test_a_setting_that_has_failed_on_a_canary_spreads_only_once_corrected(machines):
+    create(machines, 3)
+    refusal(machines, f"sed -i 's/z1/z1, quota-backend-bytes: 2kB/' prod/cluster.yaml; {APPLY}")
+    said = refusal(machines, f"sed -i 's/, quota-backend-bytes: 2kB//; s/80%/2kB/' prod/cluster.yaml; {APPLY}")
+    assert "] Restart" not in said and "--ignore quota" in said
+    assert machines.sh(f"sed -i s/2kB/1GB/ prod/cluster.yaml; {APPLY}").count("] Restart") == 3
 
 
 def test_a_setting_that_locks_the_operator_out_is_reverted(machines):
@@ -82,6 +92,7 @@ def test_pull_takes_only_the_current_version_of_a_secret(machines):
     machines.sh("cp old ci/files/key; echo newer >new/files/key")
     for directory, expected in ("other", "fresh"), ("ci", "fresh"), ("new", "newer"):
         machines.sh(f"holdfastctl pull {directory} 10.0.0.1 >said; cat {directory}/files/key", expected)
+        machines.sh(f"stat -c %a {directory}", "700")
     machines.sh("! grep -e fresh -e $(echo fresh | sha256sum | cut -c-16) prod/operator/ledger")
 
 

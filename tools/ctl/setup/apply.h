@@ -28,6 +28,8 @@ struct gate {
     const char *exempt;    /* those, and what the plan itself upsets */
     const char *tolerated; /* what had failed before the rollout; NULL: there was no cluster yet */
     uint64_t pending;      /* the machines that have changed since the gate was last passed */
+    uint64_t corrected;    /* the machines on trial that get other values, which then spread */
+    const char *original;  /* replaces `tolerated` once the first of those is reached */
 };
 
 struct apply {

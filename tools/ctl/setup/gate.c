@@ -2,8 +2,8 @@
  *
  * What had failed before the run is tolerated, so that a repair goes through. A node is restarted
  * together with a file that says what that was, and which settings are on trial. The file stays
- * until the node has passed. So a later run that would spread the same values, after an
- * interruption or a stop, is judged like the first, and does not take the damage for the normal
+ * until the node has passed. So a later run that would spread the same or corrected values, after
+ * an interruption or a stop, is judged like the first, and does not take the damage for the normal
  * state. */
 #include "base/escape.h"
 #include "tools/ctl/cluster/survey.h"
@@ -69,6 +69,16 @@ static struct failures failures_read(struct apply *a, const char *except)
     return f;
 }
 
+/* Gives a node that has just restarted the time to pass its checks. */
+static struct failures failures_settle(struct apply *a, const char *except, bool awaits_standby)
+{
+    for (uint64_t end_ms = clock_now_ms() + SETTLE_MS;; clock_sleep_ms(CHECK_MS)) {
+        const struct failures f = failures_read(a, except);
+        if ((f.names[0] == '\0' && (f.is_complete || !awaits_standby)) || clock_now_ms() >= end_ms)
+            return f;
+    }
+}
+
 /* ---- what a plan is expected to upset ---- */
 
 static bool changes_any(const struct apply *a, const char *keys)
@@ -108,12 +118,48 @@ const char *gate_record(const struct apply *a, const struct plan_machine *m)
                : "\n";
 }
 
+struct trial {
+    const char *keys;
+    const char *tolerated;
+};
+
+/* Both lists are empty if the machine is not on trial. */
+static struct trial trial_of(const struct apply *a, size_t at)
+{
+    const char *record = str_of(remote_file(&a->remotes[at], DEPLOYMENT_ROLLOUT_FILE));
+    if (!a->facts.machines[at].is_on_trial)
+        return (struct trial){ "", "" };
+    const char *keys = str_next(&record, '\n') ?: "";
+    return (struct trial){ keys, str_next(&record, '\n') ?: "" };
+}
+
 /* Whether the machine keeps one of these values, and the plan gives it to others. */
 static bool spreads_any(const struct apply *a, size_t at, const char *keys)
 {
-    for (const char *key; keys && (key = str_next(&keys, ',')) != nullptr;)
+    for (const char *key; (key = str_next(&keys, ',')) != nullptr;)
         if (str_list_has(a->changed_keys, key) && !str_list_has(a->machine_keys[at], key))
             return true;
+    return false;
+}
+
+/* `key` names a setting or a file. */
+static bool differ_in(const struct remote *x, const struct remote *y, const char *key)
+{
+    return !slice_equal(remote_file(x, key), remote_file(y, key)) ||
+           str_list_has(setting_keys_changed(str_of(remote_file(x, CONTEXT_NODE_FILE)),
+                                             str_of(remote_file(y, CONTEXT_NODE_FILE))),
+                        key);
+}
+
+/* Whether the plan changes one of these on a machine that the trial's value never reached. A revert
+ * does not, and so nothing that the trial has broken can hold it up. */
+static bool corrects_any(const struct apply *a, size_t at, const char *keys)
+{
+    for (const char *key; (key = str_next(&keys, ',')) != nullptr;)
+        for (size_t i = 0; i < a->facts.count; i++)
+            if (str_list_has(a->machine_keys[i], key) &&
+                differ_in(&a->remotes[i], &a->remotes[at], key))
+                return true;
     return false;
 }
 
@@ -130,11 +176,14 @@ void gate_begin(struct apply *a)
         return;
     g->exempt = str_join(g->ignored, ",", exemptions_of(a));
     for (size_t i = 0; i < a->facts.count; i++) {
-        const char *record = str_of(remote_file(&a->remotes[i], DEPLOYMENT_ROLLOUT_FILE));
-        if (!a->facts.machines[i].is_on_trial || !spreads_any(a, i, str_next(&record, '\n')))
-            continue;
-        g->pending |= (uint64_t)1 << i;
-        g->tolerated = g->tolerated ?: str_next(&record, '\n') ?: "";
+        const struct trial trial = trial_of(a, i);
+        if (spreads_any(a, i, trial.keys)) {
+            g->pending |= (uint64_t)1 << i;
+            g->tolerated = g->tolerated ?: trial.tolerated;
+        } else if (corrects_any(a, i, trial.keys)) {
+            g->corrected |= (uint64_t)1 << i;
+            g->original = trial.tolerated;
+        }
     }
     g->tolerated = g->tolerated ?: failures_read(a, "").names;
 }
@@ -149,7 +198,7 @@ static bool records_remove(struct apply *a, uint64_t machines)
     return true;
 }
 
-bool gate_pass(struct apply *a, const struct plan_step *next)
+static bool pending_pass(struct apply *a, const struct plan_step *next)
 {
     struct gate *g = &a->gate;
     const char *names = "";
@@ -163,12 +212,8 @@ bool gate_pass(struct apply *a, const struct plan_step *next)
             awaits_standby |= m->is_up && m->role != ROLE_SPARE && m->role != a->plan.primary;
         }
     }
-    struct failures f;
-    for (uint64_t end_ms = clock_now_ms() + SETTLE_MS;; clock_sleep_ms(CHECK_MS)) {
-        f = failures_read(a, str_join(g->exempt, ",", g->tolerated));
-        if ((f.names[0] == '\0' && (f.is_complete || !awaits_standby)) || clock_now_ms() >= end_ms)
-            break;
-    }
+    const struct failures f =
+        failures_settle(a, str_join(g->exempt, ",", g->tolerated), awaits_standby);
     if (f.names[0] == '\0') {
         uint64_t passed = g->pending;
         g->pending = 0;
@@ -180,6 +225,20 @@ bool gate_pass(struct apply *a, const struct plan_step *next)
                      "stopped after the change to %s. Revert or correct the edit, and apply it. If "
                      "the failure has another cause, repair that or pass --ignore %s",
                      names, SHELL_WORD(f.names));
+}
+
+/* A correction must cure what the trial broke. Only NOSPACE may outlast its cause, by a minute. */
+bool gate_pass(struct apply *a, const struct plan_step *next)
+{
+    struct gate *g = &a->gate;
+    if (!pending_pass(a, next))
+        return false;
+    if ((next->machines & g->corrected) && (next->action == PLAN_START || is_gated(next))) {
+        g->tolerated =
+            is_listed(g->tolerated, NOSPACE) ? str_join(g->original, ",", NOSPACE) : g->original;
+        g->corrected = 0;
+    }
+    return true;
 }
 
 /* A node that was merely down may have had its failures all along. */
@@ -197,12 +256,23 @@ void gate_note(struct apply *a, const struct plan_step *step)
     g->pending |= step->machines;
 }
 
+/* No step follows the last node, but a later run may take its values to others. */
+static bool trials_end(struct apply *a)
+{
+    const char *exempt = str_join(a->gate.ignored, ",", exemptions_of(a));
+    uint64_t passed = 0;
+    for (size_t i = 0; i < a->facts.count; i++) {
+        const struct trial trial = trial_of(a, i);
+        if (trial.keys[0] == '\0' ||
+            failures_settle(a, str_join(exempt, ",", trial.tolerated), false).names[0] == '\0')
+            passed |= (uint64_t)a->facts.machines[i].is_on_trial << i;
+    }
+    return records_remove(a, passed);
+}
+
 bool gate_end(struct apply *a)
 {
     constexpr uint64_t NOSPACE_CLEARS_MS = 75000; /* server/daemon/alarms.c */
-    uint64_t on_trial = 0;
-    for (size_t i = 0; i < a->facts.count; i++)
-        on_trial |= (uint64_t)a->facts.machines[i].is_on_trial << i;
     bool has_said = false;
     for (uint64_t end_ms = clock_now_ms() + NOSPACE_CLEARS_MS;
          changes_any(a, "quota-backend-bytes") && clock_now_ms() < end_ms;
@@ -216,5 +286,5 @@ bool gate_end(struct apply *a)
         has_said = true;
         fflush(stdout);
     }
-    return records_remove(a, on_trial);
+    return trials_end(a);
 }
