@@ -93,6 +93,14 @@ def test_secrets_are_private_and_machines_have_none_of_roots(prod):
         {"holdfast.yaml", "ca.crt", "revoked.crl", "node.crt", "node.key", "backup.keys", "cluster.yaml", "ledger"}
 
 
+def test_a_directory_that_exists_is_made_private(repository):
+    prod = pathlib.Path("prod")
+    prod.mkdir()
+    prod.chmod(0o755)
+    ctl("init", "--member", "n1=10.0.0.1", "--backup", "none", "--out", "prod")
+    assert prod.stat().st_mode & 0o77 == 0
+
+
 def test_certificates_are_strictly_valid_for_five_years(prod):
     edit("clients:", "load-balancers: [etcd.example.com]\nclients:")
     assert apply() == ["n1", "n2", "n3"]
@@ -182,6 +190,8 @@ def test_a_rotation_of_the_backup_keys_drops_none(prod):
     ("settings:", "settings:\n  encrytion-key: x", "did you mean encryption-key"),
     ("settings:", "settings:\n  election-timeout: soon", "not a non-negative integer"),
     ("settings:", "settings:\n  replace-after: 600", "did you mean 600s?"),
+    ("settings:", "settings:\n  listen-metrics-urls: http://10.0.0.1:2381", "is the address of n1"),
+    ("  - app\n", "  - app: {prefixes: 'a/,b/', access: read}\n", "as a list"),
     ("80%", "80", "did you mean 80% of the disk"),
     ("zone: a", "audit-log: off", "n1: unsafe settings: audit-log"),
     ("settings:", "audit-log: syslog\nsettings:", "under settings"),

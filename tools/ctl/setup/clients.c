@@ -68,7 +68,7 @@ static bool prefix_read(struct document *doc, const char *prefix, const yaml_nod
     if (prefix[strlen(prefix) - 1] == '*')
         return error_set(doc->error, "a prefix has no wildcards; remove the * from \"%s\"",
                          TERMINAL_TEXT(prefix));
-    if (strstr(prefix, ", "))
+    if (strstr(prefix, ", ") || strstr(prefix, "/,"))
         return error_set(doc->error, "write several prefixes as a list: [%s]",
                          TERMINAL_TEXT(prefix));
     for (; *link; link = &(*link)->next)

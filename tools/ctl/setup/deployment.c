@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/escape.h"
@@ -117,6 +118,13 @@ void deployment_ignore_secrets(struct deployment *d)
     const char *text = files_text(&d->files, ".gitignore") ?: "";
     if (!str_has_line(text, "/*") && !str_has_line(text, "/*\r"))
         files_put(&d->files, ".gitignore", slice_of_text(str_format("%s%s", rules, text)), 0644);
+}
+
+void deployment_make_private(const struct deployment *d)
+{
+    if (chmod(d->files.dir, 0700) != 0 && errno != ENOENT)
+        fprintf(stderr, "Warning: other users may be able to read the secrets in %s: chmod: %s\n",
+                TERMINAL_TEXT(d->files.dir), strerror(errno));
 }
 
 bool deployment_commit(struct deployment *d, bool is_applied)

@@ -77,6 +77,10 @@ bool deployment_commit(struct deployment *d, bool is_applied) MUST_USE;
 /* Makes sure that .gitignore keeps the secrets out of git. Call it before any of them is put. */
 void deployment_ignore_secrets(struct deployment *d);
 
+/* Closes a directory that git or mkdir has created to other users, or prints a warning. The
+ * machines' secrets in it have the modes that they need there, which let the group read them. */
+void deployment_make_private(const struct deployment *d);
+
 static inline const char *deployment_repository(const struct deployment *d) /* "": none */
 {
     return description_value(&d->description, nullptr, "backup-repository");

@@ -137,6 +137,7 @@ static bool files_create(struct deployment *d, const char *text)
      * marked. */
     if (!files_commit(&d->files, d->error))
         return false;
+    deployment_make_private(d);
     deployment_ignore_secrets(d);
     files_put(&d->files, DESCRIPTION_FILE, slice_of_text(text), 0644);
     d->is_edited = true;

@@ -263,6 +263,8 @@ static bool files_take(struct pull *p, struct output *o)
         !archive_keys_import(d, keys))
         return false;
     files_put(&d->files, "operator/" LEDGER_FILE, slice_of_text(d->ledger.text), 0644);
+    if (p->own_ledger.first == nullptr)
+        deployment_make_private(d);
     return files_commit(&d->files, d->error);
 }
 

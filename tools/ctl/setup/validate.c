@@ -230,6 +230,15 @@ static bool backup_keys_check(struct validation *v, struct options *o)
 
 /* ---- addresses ---- */
 
+static const struct machine *other_machine_at(const struct validation *v, const char *host)
+{
+    const struct description *all = &v->d->description;
+    for (const struct machine *m = all->machines; m < all->machines + all->machine_count; m++)
+        if (m != v->m && str_equal(m->host, host))
+            return m;
+    return nullptr;
+}
+
 static bool listeners_check(struct validation *v, const struct options *o)
 {
     const struct options_urls *lists[] = { &o->listen_client_urls, &o->listen_peer_urls,
@@ -244,6 +253,13 @@ static bool listeners_check(struct validation *v, const struct options *o)
             struct addr_url *url = &urls[count];
             if (!addr_parse_url(slice_of_text(text), url, &why))
                 return error_set(v->error, "cannot listen on \"%.200s\": %s", text, why);
+            const struct machine *owner = other_machine_at(v, url->host);
+            if (owner)
+                return error_set(
+                    v->error,
+                    "cannot listen on %.200s, which is the address of %s. Use 0.0.0.0, "
+                    "or give each machine its own setting, beside its host",
+                    text, owner->name);
             for (const struct addr_url *u = urls; u < urls + others; u++)
                 if (!url->is_unix && !u->is_unix && url->port != 0 && u->port == url->port &&
                     (str_equal(u->host, url->host) || str_equal(u->host, "0.0.0.0") ||
