@@ -198,7 +198,9 @@ static bool may_retry(const struct bucket_call *call)
     return call->may_retry == NULL || atomic_load(call->may_retry);
 }
 
-/* Tokens are revoked and files are rotated, so a denial counts only with the latest credentials. */
+/* Tokens are revoked and files are rotated, so a denial is retried with the latest credentials.
+ * Only a patient handle waits for a token service that is down: a member expects denials, such as
+ * that of removing a heartbeat, and retrying them would let its lease lapse. */
 static enum repository_err try_authorized(struct bucket *b, const struct bucket_call *call,
                                           struct request_storage *storage,
                                           struct bucket_response *response)
@@ -215,7 +217,7 @@ static enum repository_err try_authorized(struct bucket *b, const struct bucket_
     if (identity_replace(b->identity, is_cancelled, &b->credentials, &are_new, &why))
         return are_new && may_retry(call) ? try_once(b, call, storage, response) : err;
     error_append(&b->why, "; cannot renew the credentials: %s", why.message);
-    error_because(&b->why, why.cause);
+    error_because(&b->why, b->base.patience != nullptr ? why.cause : CAUSE_OTHER);
     return credentials_fail(b);
 }
 

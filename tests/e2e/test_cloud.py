@@ -64,6 +64,22 @@ def test_a_revoked_token_is_replaced_once_for_all_handles(cloud):
     assert cloud.counts["rejected tokens"] > 0 and cloud.counts["tokens"] == 2
 
 
+def test_heartbeats_do_not_wait_for_the_token_service_after_a_denied_removal(tmp_path):
+    requests = []
+    with Cloud(tmp_path) as cloud:
+        cloud.bucket("backup")
+        url = cloud.url("backup", "prod")
+        ctl("backup", "init", "--repository", url)
+        cloud.may_delete = False
+        cloud.is_throttled = lambda request: "/heartbeats/" in request.name and requests.append(request.method)
+        with Cluster(1, ["--backup-repository", url, "--backup-heartbeat-timeout=1s"]) as cluster:
+            cluster.start()
+            wait_until(lambda: "PUT" in requests)
+            cloud.token_failures = 1_000_000
+            wait_until(lambda: "DELETE" in requests and requests[requests.index("DELETE"):].count("PUT") >= 2)
+    assert requests.count("DELETE") == 1
+
+
 @pytest.mark.parametrize("scheme", SCHEMES)
 def test_a_restore_says_what_it_waits_for_and_goes_on(cloud, scheme):
     cloud.is_throttled = reads_log
