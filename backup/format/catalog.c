@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "backup/format/catalog_internal.h"
+#include "backup/format/meta.h"
 #include "backup/format/timelines.h"
 #include "base/buffer.h"
 #include "base/number.h"
@@ -243,12 +244,29 @@ static bool no_base_fail(struct catalog *c)
     return false;
 }
 
+/* A timeline without a base backup has either not stored one yet, or lost all to retention. */
+static bool expiry_read(struct catalog *c, bool *ret_has_expired)
+{
+    uint64_t state = ENDED_UNKNOWN;
+    enum repository_err err = meta_read(c->repository, &c->timeline.id, META_ENDED, &state);
+    *ret_has_expired = state >= ENDED_EXPIRED;
+    return err == REPOSITORY_OK || repository_failed(c);
+}
+
+/* One that has expired must not inherit: the end of its parent would pass for its own. */
 static bool timeline_choose(struct catalog *c, struct timeline_dirs *list, const char *timeline)
 {
-    if (!(timeline[0] != '\0' ? named_read(c, list, timeline) : current_read(c, list)) ||
-        (c->base_count == 0 && !catalog_inherit(c)))
+    bool has_expired = false;
+    if (!(c->is_chosen ? named_read(c, list, timeline) : current_read(c, list)) ||
+        (c->base_count == 0 && c->is_chosen && !expiry_read(c, &has_expired)) ||
+        (c->base_count == 0 && !has_expired && !catalog_inherit(c)))
         return false;
     c->has_no_base = c->base_count == 0;
+    if (has_expired)
+        return error_set(c->error,
+                         "timeline %s has expired, and `backup prune` has removed its data; omit "
+                         "--timeline to use the current one",
+                         c->timeline.id.name);
     return !c->has_no_base || no_base_fail(c);
 }
 
@@ -297,6 +315,7 @@ bool catalog_open_parent(struct catalog *c, const struct timeline_record *timeli
 {
     struct timeline_record record;
     struct timeline_id parent;
+    bool has_expired;
     *ret_found = timeline_id_parse(timeline->parent.text, &parent);
     if (!*ret_found)
         return true;
@@ -305,7 +324,7 @@ bool catalog_open_parent(struct catalog *c, const struct timeline_record *timeli
     return c->base_count > 0 ||
            (fetch_timeline(c->repository, &parent, &record, c->error) == FETCH_OK &&
             record.parent.text[0] != '\0') ||
-           no_base_fail(c);
+           (expiry_read(c, &has_expired) && (has_expired || no_base_fail(c)));
 }
 
 bool catalog_open_undone(struct catalog *c, const struct timeline_record *timeline, bool *ret_found)

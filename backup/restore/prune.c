@@ -574,11 +574,11 @@ static bool state_save(struct prune *p, enum meta_ended state)
            repository_failed(p);
 }
 
-/* The newest manifest goes last, so the timeline can be replayed for as long as it has any. */
+/* The oldest manifest goes last, so the fork can be reached for as long as the timeline has any. */
 static bool manifests_remove(struct prune *p)
 {
     const struct catalog *c = p->catalog;
-    for (size_t i = 0; i < c->base_count && p->result.objects_locked == 0; i++)
+    for (size_t i = c->base_count; i-- > 0 && p->result.objects_locked == 0;)
         if (p->bases[i].is_kept &&
             !object_remove(p, path_base_manifest(&c->timeline.id, c->bases[i].pos.index).text, 0))
             return false;

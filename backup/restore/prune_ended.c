@@ -194,8 +194,8 @@ static bool ancestor_visit(struct walk *w, struct ancestor *a)
 {
     if (meta_read(w->repository, &a->record->id, META_ENDED, &a->state) != REPOSITORY_OK)
         return repository_explain(w->repository, w->error);
-    a->is_gone =
-        a->state == ENDED_REMOVED && prune_ended_has_expired(w->repository, &a->record->id);
+    a->is_gone = a->state == ENDED_REMOVED &&
+                 prune_ended_has_expired(w->repository, &a->record->id, a->fork_index);
     if (a->state == ENDED_KEPT || a->is_gone)
         return true;
     bool ok = catalog_open_timeline(&a->catalog, w->repository, &a->record->id,
@@ -259,10 +259,11 @@ bool prune_ended_run(const struct prune_ended_options *options, struct prune_res
     return ok;
 }
 
-bool prune_ended_has_expired(struct repository *r, const struct timeline_id *timeline)
+bool prune_ended_has_expired(struct repository *r, const struct timeline_id *timeline,
+                             uint64_t fork_index)
 {
     uint64_t state = ENDED_UNKNOWN;
-    struct base_cursor cursor = { .below = UINT64_MAX };
+    struct base_cursor cursor = { .below = fork_index + 1 };
     struct base base;
     struct error ignored;
     return meta_read(r, timeline, META_ENDED, &state) == REPOSITORY_OK && state >= ENDED_EXPIRED &&

@@ -41,7 +41,9 @@ struct prune_ended_result {
 bool prune_ended_run(const struct prune_ended_options *options, struct prune_result *total,
                      struct prune_ended_result *ret_result, struct error *error) MUST_USE;
 
-/* Whether a timeline's data has been removed in this way, so that it had no lost writes. */
-bool prune_ended_has_expired(struct repository *r, const struct timeline_id *timeline);
+/* Whether a timeline's data up to its fork has been removed in this way, so that it had no lost
+ * writes. Its fenced cluster may have noticed the removal, and stored a later base backup. */
+bool prune_ended_has_expired(struct repository *r, const struct timeline_id *timeline,
+                             uint64_t fork_index);
 
 #endif

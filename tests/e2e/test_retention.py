@@ -33,10 +33,12 @@ def test_a_timeline_that_a_switchover_ended_expires_with_its_last_restore_point(
 
     assert "of timeline 00000001-" in run("backup", "unmark", "release")
     assert "there is no restore point release" in run("backup", "unmark", "release", check=False)
-    assert "1 timelines that a switchover ended" in run("backup", "prune", *NOTHING)
+    # The pruner's clock counts whole seconds, so the successor's first base backup may still lie ahead.
+    wait_until(lambda: "1 timelines that a switchover ended" in run("backup", "prune", *NOTHING))
     assert not layout.manifests(repository, FIRST) and not layout.segments(repository, FIRST)
     assert "Nothing was written to the old cluster" in run("standby", "lost")
-    run("backup", "verify")
+    assert "has expired" in run("history", "key", "--timeline=1", check=False)
+    assert "nothing can be restored" not in run("backup", "verify")
     run("backup", "verify", "--days=7")
     run("backup", "drill")
 

@@ -474,10 +474,13 @@ static uint64_t inherited_index(const struct timeline_set *set,
 /* Pruning removes a timeline only if its epoch ended there, with a switchover. */
 static bool has_expired(const struct lost *l, const struct timeline_record *timeline)
 {
-    for (const struct timeline_record *t = l->set.items; t < l->set.items + l->set.count; t++)
-        if (timeline_has_same_epoch(t, timeline) &&
-            prune_ended_has_expired(l->source.repository, &t->id))
+    for (const struct timeline_record *t = l->set.items; t < l->set.items + l->set.count; t++) {
+        const struct timeline_record *parent = timeline_set_parent(&l->set, t);
+        if (t->reason == EPOCH_PROMOTION && !t->continues && parent &&
+            timeline_has_same_epoch(parent, timeline) &&
+            prune_ended_has_expired(l->source.repository, &parent->id, t->parent_index))
             return true;
+    }
     return false;
 }
 

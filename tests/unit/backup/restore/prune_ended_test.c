@@ -4,6 +4,7 @@
 
 #include "backup/format/meta.h"
 #include "backup/repository/kind.h"
+#include "backup/restore/recovery_target.h"
 #include "tests/support/archive_rig.h"
 
 constexpr uint64_t DAY_MS = 24 * 3600 * 1000;
@@ -89,6 +90,11 @@ static void expect(const struct archive_rig *timeline, size_t bases, const char 
     cr_assert_str_eq(archive_rig_names(timeline, "log"), log);
 }
 
+static bool first_has_expired(void)
+{
+    return prune_ended_has_expired(rig.repository, &first.timeline, 31);
+}
+
 #define WHOLE 3, "1.seg 2.seg 12.seg 22.seg "
 
 Test(prune_ended, an_older_archive_needs_consent_once)
@@ -113,13 +119,13 @@ Test(prune_ended, the_policy_covers_both_timelines_as_one_history)
     cr_assert_eq(replays, 1, "nothing more had expired");
     prune(2, 4, EXPIRY_ON);
     expect(&first, 1, "22.seg ");
-    cr_assert_not(prune_ended_has_expired(rig.repository, &first.timeline));
+    cr_assert_not(first_has_expired());
     struct prune_result dry;
     cr_assert(attempt((struct retention_rules){ 2 * DAY_MS, 3, 0, 0 }, EXPIRY_ON, true, &dry));
     cr_assert_eq(prune(2, 3, EXPIRY_ON), dry.objects_removed);
     cr_assert_str_empty(archive_rig_names(&first, "base"));
     expect(&first, 0, "");
-    cr_assert(prune_ended_has_expired(rig.repository, &first.timeline));
+    cr_assert(first_has_expired());
     struct timeline_record record;
     struct error error;
     cr_assert_eq(fetch_timeline(rig.repository, &first.timeline, &record, &error), FETCH_OK);
@@ -133,7 +139,7 @@ Test(prune_ended, a_timeline_that_may_hold_lost_writes_stays)
     ending = ENDING_OTHER;
     cr_assert_eq(meta_write(rig.repository, &first.timeline, META_ENDED, ENDED_EXPIRED),
                  REPOSITORY_OK);
-    cr_assert_not(prune_ended_has_expired(rig.repository, &first.timeline), "that was planted");
+    cr_assert_not(first_has_expired(), "that was planted");
     prune(0, 0, EXPIRY_ON);
     prune(0, 0, EXPIRY_ON);
     cr_assert_eq(replays, 2, "the verdict to keep it is remembered");
@@ -181,6 +187,62 @@ Test(prune_ended, a_child_without_a_base_backup_keeps_the_fork)
     expect(&first, 0, "");
 }
 
+Test(prune_ended, an_expired_timeline_does_not_pass_for_the_end_of_its_parent)
+{
+    const struct archive_rig second = rig;
+    struct catalog catalog;
+    struct error error;
+    restore_point_add(&first, 5);
+    promote(6);
+    days_add(7, 9);
+    prune(0, 0, EXPIRY_ON);
+    expect(&second, 0, "");
+    cr_assert_not(catalog_open(&catalog, rig.repository, "", second.timeline.name, &error));
+    cr_assert(catalog.has_no_base && strstr(error.message, "has expired"), "%s", error.message);
+    catalog_done(&catalog);
+}
+
+Test(prune_ended, the_search_for_a_restore_point_passes_an_expired_timeline)
+{
+    struct catalog catalog;
+    struct recovery_target target;
+    prune(0, 0, EXPIRY_ON);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_not(recovery_target_restore_point_find("typo", &catalog, &target));
+    cr_assert(strstr(catalog.error->message, "no restore point"), "%s", catalog.error->message);
+    catalog_done(&catalog);
+}
+
+static void fenced_base_add(void)
+{
+    archive_rig_log(&first, 2, 4 * DAY_MS);
+    archive_rig_base(&first, 4 * DAY_MS);
+}
+
+Test(prune_ended, a_timeline_stays_expired_when_its_fenced_cluster_stores_a_base_backup)
+{
+    prune(0, 0, EXPIRY_ON);
+    fenced_base_add();
+    cr_assert(first_has_expired());
+}
+
+static enum repository_err cold_get(struct repository *r, const char *name, uint64_t, uint8_t *,
+                                    size_t, struct repository_got *)
+{
+    return repository_fail(r, REPOSITORY_E_COLD, "%s is in cold storage", name);
+}
+
+Test(prune_ended, a_cold_restore_point_can_be_located_for_deletion)
+{
+    struct repository_kind cold = repository_file_kind;
+    struct error error;
+    restore_point_add(&rig, 32);
+    cold.get = cold_get;
+    rig.repository->kind = &cold;
+    cr_assert_eq(restore_point_locate(rig.repository, &rig.timeline, "p", true, &error), FETCH_OK);
+    rig.repository->kind = &repository_file_kind;
+}
+
 Test(prune_ended, a_damaged_base_backup_at_the_start_of_the_window_replaces_nothing)
 {
     prune(0, 0, EXPIRY_OFF);
@@ -208,6 +270,7 @@ Test(prune_ended, runs_that_are_interrupted_after_each_removal_complete_it)
 {
     struct repository_kind failing = repository_file_kind;
     struct prune_result result;
+    fenced_base_add();
     failing.remove = failing_remove;
     rig.handles[0]->kind = rig.handles[1]->kind = &failing;
     int runs = 0;
