@@ -44,6 +44,14 @@ struct node_quota {
 
 /* ---- the margin ---- */
 
+/* Deleting a runaway's small keys can take several margins until the next compaction, and the cure
+ * must not stop the other writers. A scope admits no new keys, so its tombstones are bounded. */
+static uint64_t margin_used_bytes(const struct node *node, uint64_t used_bytes)
+{
+    uint64_t exempt = node->options.quota_bytes + keyspace_quotas(node->keyspace)->tombstone_bytes;
+    return used_bytes > exempt ? used_bytes - exempt : 0;
+}
+
 enum machine_alarm_type node_space_alarm(const struct node *node, uint64_t more_bytes)
 {
     uint64_t quota = node->options.quota_bytes;
@@ -53,9 +61,10 @@ enum machine_alarm_type node_space_alarm(const struct node *node, uint64_t more_
     bool has_margin = node_machine_state(node)->feature_level >= MACHINE_LEVEL_1_0 &&
                       !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_DISK);
     uint64_t margin = has_margin ? verdict_margin_bytes(quota) : 0;
-    if (used - quota >= margin)
+    uint64_t margin_used = margin_used_bytes(node, used);
+    if (margin_used >= margin)
         return MACHINE_ALARM_NOSPACE;
-    return used - quota >= margin / 2 ? MACHINE_ALARM_MARGIN : MACHINE_ALARM_FULL;
+    return margin_used >= margin / 2 ? MACHINE_ALARM_MARGIN : MACHINE_ALARM_FULL;
 }
 
 void node_margin_write_add(struct node *node)
@@ -212,7 +221,7 @@ static bool wants_scope(const struct node *node, const struct quotas *quotas)
         return false;
     return quotas->scope_count == 0 ||
            (quotas->scope_count < QUOTA_SCOPES_MAX &&
-            node_used_bytes(node) >= quota + verdict_margin_bytes(quota) / 4 * 3);
+            margin_used_bytes(node, node_used_bytes(node)) >= verdict_margin_bytes(quota) / 4 * 3);
 }
 
 /* Returns false if there is too little evidence, or none that is new. */

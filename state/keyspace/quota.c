@@ -282,6 +282,7 @@ enum keyspace_err keyspace_scopes_clear(struct keyspace_write *w)
 {
     struct quotas *quotas = w->ks->quotas;
     enum keyspace_err err = KEYSPACE_OK;
+    quotas->tombstone_bytes = 0;
     for (size_t i = quotas->count; quotas->scope_count > 0 && err == KEYSPACE_OK;)
         if (quotas->items[--i].kind == QUOTA_SCOPE)
             err = item_remove(w, &quotas->items[i]);

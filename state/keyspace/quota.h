@@ -86,6 +86,7 @@ struct quotas {
     /* Not stored. */
     bool is_dirty; /* any row */
     bool compactor_is_dirty;
+    uint64_t tombstone_bytes; /* an estimate, for the keys that were deleted in the scopes */
     bool has_news;            /* a quota or its usage has changed; server/quota resets this */
     struct slice measured_to; /* borrowed from the scan; empty: the end of the prefix */
     struct quota items[QUOTAS_MAX + QUOTA_SCOPES_MAX]; /* sorted by prefix and kind */

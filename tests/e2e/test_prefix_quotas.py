@@ -10,7 +10,7 @@ import pytest
 
 from harness.backup import wait_archived
 from harness.cluster import WAIT_S, Cluster, etcdctl, holdfastctl, wait_until
-from harness.rpc import Client, Put
+from harness.rpc import Client, Put, txn
 
 MIB = 1 << 20
 NO_SPACE = ("RESOURCE_EXHAUSTED", "etcdserver: mvcc: database space exceeded")
@@ -85,6 +85,22 @@ def test_nospace_stops_only_the_runaway_and_etcds_cure_works(node):
         assert b"alarm:NOSPACE" in etcdctl(node.endpoint, "alarm", "disarm").stdout
         client.put(b"/jobs/ci/new")
         assert etcdctl(node.endpoint, "alarm", "list").stdout == b""
+
+
+def test_deleting_a_runaways_small_keys_does_not_stop_the_other_writers(node):
+    with Client(node.endpoint) as client:
+        with pytest.raises(grpc.RpcError, match=NO_SPACE[1]):
+            for _ in range(2000):
+                client.send(txn(success=[Put(key=b"/events/" + os.urandom(20).hex().encode(), value=os.urandom(300))
+                                         for _ in range(128)]))
+        client.delete(b"/events/", range_end=b"/events0")
+        etcdctl(node.endpoint, "defrag")  # waits for the flush
+        status = json.loads(etcdctl(node.endpoint, "endpoint", "status", "-w", "json").stdout)[0]["Status"]
+        assert status["dbSizeInUse"] > 1.1 * 32 * MIB, "the tombstones alone exceed the margin"
+        client.put(b"/leases/node")
+        with pytest.raises(grpc.RpcError, match=NO_SPACE[1]):
+            for i in range(320):
+                client.put(b"/other/%d" % i, os.urandom(50_000))
 
 
 def test_a_promoted_standby_enforces_the_quotas(site):
