@@ -30,7 +30,9 @@ enum export_pressure export_limit_check(struct export_limit *limit,
 {
     bool is_pending = space->compacted_revision < space->compact_revision;
     limit->delayed_revision = space->compact_revision;
-    if (space->used_bytes > limit->used_bytes_max || (is_pending && is_low_on_space(space)))
+    /* Writes into the margin above the quota must not keep a full store from being backed up. */
+    bool has_grown = space->used_bytes > limit->used_bytes_max && !space->has_alarm;
+    if (has_grown || (is_pending && is_low_on_space(space)))
         return EXPORT_PRESSURE_SPACE;
     return is_pending && space->is_awaited ? EXPORT_PRESSURE_REQUEST : EXPORT_PRESSURE_NONE;
 }

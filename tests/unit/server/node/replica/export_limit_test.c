@@ -53,6 +53,15 @@ Test(export_limit, a_full_store_is_exported_unless_compaction_waits)
     cr_assert_eq(at(MIB(950)), EXPORT_PRESSURE_SPACE);
 }
 
+Test(export_limit, a_store_that_grows_in_its_margin_is_exported_unless_compaction_waits)
+{
+    space.has_alarm = true;
+    begin(MIB(1000), MIB(1000), UINT64_MAX);
+    cr_assert_eq(at(MIB(1050)), EXPORT_PRESSURE_NONE);
+    space.compact_revision = 9;
+    cr_assert_eq(at(MIB(1050)), EXPORT_PRESSURE_SPACE);
+}
+
 Test(export_limit, yields_to_requests_alarms_and_a_low_disk)
 {
     begin(MIB(200), MIB(1000), MIB(1000));
