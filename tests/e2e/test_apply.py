@@ -82,6 +82,14 @@ def test_applications_are_declared(machines):
     assert "other/" in quotas and "app/" not in quotas
 
 
+def test_a_run_that_stops_before_its_applications_owns_no_user(machines):
+    create(machines, 1)
+    refusal(machines, f"""sed -i 's|^  - app|&: {{prefixes: [app/], access: read}}|' prod/cluster.yaml
+        echo '  client-cert-allowed-hostname: nobody' >>prod/cluster.yaml; {APPLY} --timeout 2s""")
+    machines.sh("ssh 10.0.0.1 sudo holdfastctl user add app --no-password")
+    assert "did not create" in refusal(machines, f"sed -i /nobody/d prod/cluster.yaml; {APPLY}")
+
+
 def test_pull_takes_only_the_current_version_of_a_secret(machines):
     """The run that replaces it has recorded the new version everywhere, but has installed it nowhere, then on n2."""
     create(machines, 2)

@@ -1,7 +1,8 @@
 /* Makes the cluster's users, roles and quotas match the applications in the description.
  *
- * An application has a user and a role of its own name. The ledger records what `apply` owns before
- * that is created, and until it is seen to be gone. No other user or role is ever changed. */
+ * An application has a user and a role of its own name. The ledger records what `apply` owns from
+ * just before that is created until it is seen to be gone. No other user or role is ever changed.
+ */
 #include "auth.pb-c.h"
 #include "base/escape.h"
 #include "tools/ctl/cli/pager.h"
@@ -12,6 +13,7 @@ struct planner {
     struct apply *a;
     struct application_change **link;
     bool is_blank;         /* the cluster has yet to be created */
+    bool makes_changes;    /* a mere plan claims no user, since the run may stop before it */
     struct client *client; /* opened by the first request */
     struct arena *arena;
     struct ctl_error why; /* of a failed request */
@@ -209,7 +211,8 @@ static enum outcome users_plan(struct planner *p)
                         "change. List that client without prefixes or, to have apply manage it, "
                         "first run `holdfastctl user delete %s` and `holdfastctl role delete %s`",
                         has_user ? "user" : "role", app->name, app->name, app->name);
-        ledger_own(&d->ledger, "user", app->name, true);
+        if (p->makes_changes)
+            ledger_own(&d->ledger, "user", app->name, true);
         if (!role_plan(p, app, has_role) || !user_plan(p, app, has_user))
             return FAILED;
     }
@@ -268,11 +271,15 @@ static enum outcome changes_find(struct apply *a, bool is_blank, bool makes_them
                                  struct ctl_error *ret_why)
 {
     CTL_ARENA(arena);
-    struct planner p = { a, &a->application_changes, is_blank, .arena = &arena };
+    struct planner p = { a, &a->application_changes, is_blank, makes_them, .arena = &arena };
+    const struct ledger_event *last = a->deployment.ledger.last;
     a->application_changes = nullptr;
     enum outcome outcome = users_plan(&p);
     if (outcome == SUCCEEDED && !quotas_plan(&p))
         outcome = FAILED;
+    if (makes_them && outcome != REFUSED && a->deployment.ledger.last != last &&
+        !steps_record(a, false))
+        outcome = REFUSED;
     for (const struct application_change *c = a->application_changes;
          c && makes_them && outcome != REFUSED; c = c->next)
         if (!ask(&p, c->method, c->request)) {
