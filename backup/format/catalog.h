@@ -109,7 +109,7 @@ struct catalog {
 
 /* `cluster` is a cluster ID in hexadecimal, or "" for the only cluster. `timeline` is a timeline's
  * name or number, or "" for the current timeline (timelines.h). While that has no base backup,
- * the catalog inherits one. */
+ * the catalog inherits one, unless the timeline has expired. */
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
                   const char *timeline, struct error *error) MUST_USE;
 /* Opens any timeline, even one without a base backup, where base_count is 0. Reads all base backups
@@ -148,7 +148,7 @@ bool catalog_has_restore_at(const struct catalog *c, uint64_t index);
 bool catalog_switch_to(struct catalog *c, struct timeline_id id) MUST_USE;
 
 /* Likewise to the parent of `timeline`. *ret_found is false if there is none. Fails if that is the
- * first timeline, and has no base backup. */
+ * first timeline, and has no base backup although it has not expired. */
 bool catalog_open_parent(struct catalog *c, const struct timeline_record *timeline, bool *ret_found)
     MUST_USE;
 
