@@ -175,7 +175,7 @@ def test_save_resumes_after_lost_connections(tmp_path):
         proxy = CuttingProxy(cluster.nodes[0].client_port, cut_after=3_000_000, cuts=3)
         output = holdfastctl(proxy.endpoint, "snapshot", "save", str(saved)).stdout.decode()
         assert output == f"Snapshot saved at {saved}\nServer version 3.7.0\n"
-        assert proxy.cuts == -1  # resumed each time: four connections for ten megabytes
+        assert proxy.cuts == -2  # resumed each time: four connections for ten megabytes, and one to ask for the quota
         info = json.loads(holdfastctl("", "snapshot", "status", str(saved), "-w", "json").stdout)
         assert info["totalKey"] == 100 and info["revision"] == 101
         assert not os.path.exists(f"{saved}.part")

@@ -234,7 +234,8 @@ static bool must_be_served(const char *path)
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
         if (strncmp(path, prefixes[i], strlen(prefixes[i])) == 0)
             return strcmp(path, "/holdfastpb.Operations/Replay") != 0 &&
-                   strcmp(path, "/holdfastpb.Operations/BaseBackup") != 0;
+                   strcmp(path, "/holdfastpb.Operations/BaseBackup") != 0 &&
+                   strcmp(path, "/holdfastpb.Operations/QuotaSet") != 0;
     }
     return false;
 }
