@@ -38,7 +38,7 @@ struct slice prefix_dominant(const struct weighted_key *keys, size_t count, bool
         total += keys[i].weight;
     for (struct slice prefix = {};;) {
         struct weighted_key child = heaviest_child(keys, count, prefix);
-        if (3 * child.weight <= 2 * total)
+        if (child.key.size == 0 || 3 * child.weight <= 2 * total)
             return prefix;
         if (!prefix_is_separator(child.key.data[child.key.size - 1]))
             return may_be_key ? child.key : prefix;

@@ -21,9 +21,12 @@
 
 enum ending { ENDING_SWITCHOVER, ENDING_OTHER, ENDING_UNKNOWN };
 
+/* Whether ended timelines expire. An explicit choice is recorded for later runs. */
+enum expiry { EXPIRY_AS_RECORDED, EXPIRY_ON, EXPIRY_OFF };
+
 struct prune_ended_options {
     const struct prune_options *current; /* of the run on the current timeline */
-    enum { EXPIRY_AS_RECORDED, EXPIRY_ON, EXPIRY_OFF } expiry; /* the others are recorded */
+    enum expiry expiry;
     /* Replays a timeline to tell how it ended. Sets `why` for ENDING_UNKNOWN. It may replace the
      * content of current->catalog. */
     enum ending (*ending_find)(void *owner, const struct timeline_record *timeline,

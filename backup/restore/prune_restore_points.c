@@ -70,7 +70,9 @@ bool prune_restore_points_find(struct prune *p)
         return false;
     p->restore_point_sum = prune_restore_points_sum(restore_points, p->restore_point_count);
     p->restore_points = calloc(p->restore_point_count + 1, sizeof *p->restore_points);
-    bool ok = p->restore_points != NULL || error_set(p->error, "out of memory");
+    bool ok = p->restore_points != nullptr;
+    if (!ok)
+        error_set(p->error, "out of memory");
     for (size_t i = 0; i < p->restore_point_count && ok; i++)
         ok = restore_point_index_find(p, &restore_points[i], &p->restore_points[i].index);
     if (ok)

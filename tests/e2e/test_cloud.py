@@ -116,8 +116,8 @@ def test_unsuitable_stores_are_refused_when_they_are_set_up(cloud):
                                            check=False)
     cloud.has_hierarchy = cloud.has_conditions = False
     for command in "init", "test-repository":
-        assert "does not support conditional writes" in ctl("backup", command, "--repository", cloud.url("backup", "new"),
-                                                            check=False)
+        output = ctl("backup", command, "--repository", cloud.url("backup", "new"), check=False)
+        assert "does not support conditional writes" in output
     assert not any(name.startswith("new/") for _, name in cloud.objects)
 
 

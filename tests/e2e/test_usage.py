@@ -42,7 +42,8 @@ def test_du_and_the_size_of_a_snapshot(tmp_path):
         assert found["store_bytes"] < found["quota_bytes"] < found["uncompressed_bytes"]
         assert b"\n  /r/hot\\x1b " in holdfastctl(node.endpoint, "du").stdout
         assert b"\n(558 more) " in holdfastctl(node.endpoint, "du", "/r/pods/", "--limit=2").stdout
-        assert b"exceeds the quota of 17 MB" in holdfastctl(node.endpoint, "snapshot", "save", tmp_path / "large").stderr
+        saved = holdfastctl(node.endpoint, "snapshot", "save", tmp_path / "large")
+        assert b"exceeds the quota of 17 MB" in saved.stderr
 
         holdfastctl(node.endpoint, "compaction", str(revision))
         assert report(node.endpoint, "du")["history_bytes"] == 0

@@ -96,8 +96,9 @@ class S3(Dialect):
             return self.error("denied")
         rows, more = self.cloud.page(r, r.query.get("continuation-token") or r.query.get("start-after", ""),
                                      r.query["max-keys"])
-        entries = "".join(f"<CommonPrefixes><Prefix>{urllib.parse.quote(name)}</Prefix></CommonPrefixes>" if size is None
-                          else f"<Contents><Key>{urllib.parse.quote(name)}</Key><Size>{size}</Size></Contents>"
+        entries = "".join(f"<CommonPrefixes><Prefix>{urllib.parse.quote(name)}</Prefix></CommonPrefixes>"
+                          if size is None else
+                          f"<Contents><Key>{urllib.parse.quote(name)}</Key><Size>{size}</Size></Contents>"
                           for name, size in rows)
         return fake_s3.success(f"<ListBucketResult><EncodingType>url</EncodingType>{entries}"
                                f"<IsTruncated>{'true' if more else 'false'}</IsTruncated>"
@@ -116,10 +117,11 @@ class Azure(Dialect):
     def listing(self, r):
         rows, more = self.cloud.page(r, r.query.get("marker", ""), r.query["maxresults"])
         entries = "".join(f"<BlobPrefix><Name>{name}</Name></BlobPrefix>" if size is None else
-                          f"<Blob><Name>{name}</Name><Properties><Content-Length>{size}</Content-Length></Properties></Blob>"
+                          f"<Blob><Name>{name}</Name><Properties><Content-Length>{size}</Content-Length>"
+                          "</Properties></Blob>"
                           for name, size in rows)
-        return fake_s3.success(f'\ufeff<?xml version="1.0" encoding="utf-8"?><EnumerationResults><Blobs>{entries}</Blobs>'
-                               f"<NextMarker>{more}</NextMarker></EnumerationResults>")
+        return fake_s3.success('\ufeff<?xml version="1.0" encoding="utf-8"?><EnumerationResults>'
+                               f"<Blobs>{entries}</Blobs><NextMarker>{more}</NextMarker></EnumerationResults>")
 
 
 class Google(Dialect):

@@ -18,7 +18,8 @@ NO_SPACE = "database space exceeded"
 def fill(client):
     """Keeps several writes in flight, so that some are in the log when the alarm is raised."""
     for batch in range(200):
-        calls = [client.kv.Put.future(Put(key=b"/jobs/%d-%d" % (batch, i), value=os.urandom(20_000))) for i in range(16)]
+        calls = [client.kv.Put.future(Put(key=b"/jobs/%d-%d" % (batch, i), value=os.urandom(20_000)))
+                 for i in range(16)]
         client_errors = [call.details() for call in calls if call.code() != grpc.StatusCode.OK]
         if client_errors:
             assert all(NO_SPACE in text for text in client_errors)

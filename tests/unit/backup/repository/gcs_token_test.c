@@ -56,7 +56,8 @@ static void file_write(const char *name, const char *text, int port)
 
 static bool fetch(const char *json, const struct http_step *steps)
 {
-    const struct token_client client = { .is_cancelled = &(atomic_bool){} };
+    static atomic_bool is_cancelled;
+    const struct token_client client = { .is_cancelled = &is_cancelled };
     file_write(FILE_NAME, json, http_script_begin(steps));
     found = (struct credentials){};
     bool ok = gcs_token_fetch(&(struct identity_source){}, &client, &found, &error);

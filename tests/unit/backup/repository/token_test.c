@@ -26,7 +26,8 @@ Test(token, only_a_service_that_exists_can_be_busy)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct http_step steps[2] = { { { "GET" }, .response = rows[i].response } };
-        const struct token_client client = { &(atomic_bool){}, nullptr, rows[i].has_succeeded };
+        static atomic_bool is_cancelled;
+        const struct token_client client = { &is_cancelled, nullptr, rows[i].has_succeeded };
         char url[64];
         struct token response;
         struct error error;

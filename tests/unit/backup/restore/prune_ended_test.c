@@ -55,7 +55,8 @@ static enum ending ending_find(void *, const struct timeline_record *, uint64_t,
     return ending;
 }
 
-static bool attempt(struct retention_rules rules, int expiry, bool is_dry, struct prune_result *ret)
+static bool attempt(struct retention_rules rules, enum expiry expiry, bool is_dry,
+                    struct prune_result *ret)
 {
     struct catalog catalog;
     struct error error;
@@ -73,7 +74,7 @@ static bool attempt(struct retention_rules rules, int expiry, bool is_dry, struc
     return ok;
 }
 
-static size_t prune(uint64_t window_days, uint32_t days, int expiry)
+static size_t prune(uint64_t window_days, uint32_t days, enum expiry expiry)
 {
     struct prune_result result;
     cr_assert(attempt((struct retention_rules){ window_days * DAY_MS, days, 0, 0 }, expiry, false,

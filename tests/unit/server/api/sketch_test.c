@@ -92,7 +92,7 @@ Test(sketch, finds_heavy_prefixes_at_any_depth_among_many_names)
     const Holdfastpb__Traffic *t = sketch_summarize(sketch, rounds - 1, &arena);
     cr_assert_eq(t->n_prefixes, 3);
     expect_about(prefix_find(t, "/r/pods/")->written_bytes, 2000 * rounds, 15);
-    expect_about(prefix_find(t, "/r/leases/one")->requests, rounds / 4, 30);
+    expect_about(prefix_find(t, "/r/leases/one")->requests, rounds / 4.0, 30);
     expect_about(prefix_find(t, "/r/config/hot")->requests, rounds, 15);
     cr_assert_eq(t->n_clients, 2);
     cr_assert_str_eq(t->clients[0]->address, "", "the readers are too small to be listed");
