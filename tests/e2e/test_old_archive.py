@@ -224,7 +224,7 @@ def test_the_leader_bundles_its_segments():
         cluster.nodes[0].stop()
         bucket.requests.clear()
         restore_member(restored.nodes[0], bucket.url)
-        assert f"GET {bucket.find('/bundles/')[-1]}" in bucket.requests
+        assert f"GET {bucket.find('/bundles/')[0]}" in bucket.requests  # the newest, which may contain another
         assert get(restored.start().nodes[0], "last") == "write"
 
 
