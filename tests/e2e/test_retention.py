@@ -22,6 +22,7 @@ def test_a_timeline_that_a_switchover_ended_expires_with_its_last_restore_point(
     def run(*words, **options):
         return ctl(*words, "--repository", repository, **options)
 
+    wait_until(lambda: layout.manifests(repository, FIRST), "no base backup")
     run("backup", "mark", "release", "--endpoints", archived.endpoints)
     standby.start().wait_ready()
     holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
