@@ -565,14 +565,15 @@ static bool has_unsaved_writes(const struct archive *a, const struct succession 
 
 /* A restore replays the parent's log and then this one, so a new epoch also archives the entries
  * that the parent may lack, if this member still has them. A restore takes one index without an
- * entry, and a replay may have to infer its revision from the record's. */
+ * entry, and a replay may have to infer its revision from the record's. The slot stays before that
+ * index until a timeline is adopted, which may be several epochs later. */
 static void log_reach_back(const struct archive *a, struct chain_check *c)
 {
     const struct replication_slot *slot = archive_slot(a);
     bool is_restore = c->view.own.reason == EPOCH_RESTORE;
     if (!slot || c->view.has_timeline || c->saves_writes || (is_restore && c->view.has_writes))
         return;
-    uint64_t index = slot->index + is_restore;
+    uint64_t index = slot->index + (node_log_term(a->options.node, slot->index) == 0);
     if (index < c->next.record.begin_index && node_log_term(a->options.node, index) != 0)
         c->next.record.begin_index = index;
 }

@@ -150,6 +150,31 @@ static void test_restores_without_base(struct scenario_run *s)
     world_close(w);
 }
 
+/* The restored cluster has stored its record, and is still waiting for the old one's lease. Its
+ * timeline stays empty, so the next one must archive its entries. */
+static void test_force_after_restore(struct scenario_run *s)
+{
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1 }, .has_lease = true });
+    struct world_host *member = &w->hosts[0];
+    const struct oracle_cluster *primary = w->oracle.primary;
+    const uint32_t number = archive_current(w).number;
+    world_advance(w, ORACLE_ARCHIVED_US / 1000);
+    restorable_stall_bases(w, FOREVER_MS);
+    site_stop(w, 0);
+    scenario_expect(s, archive_restore(w, 0, latest), "the restore failed");
+    world_start(member, (struct world_flags){ .follows = false });
+    for (uint64_t ms = 0; !scenario_has_failed(s) && archive_current(w).number == number;
+         ms += 100) {
+        scenario_expect(s, ms < TAKEOVER_MS, "the restored cluster has stored no record");
+        world_advance(w, 100);
+    }
+    scenario_expect(s, w->oracle.primary == primary, "the restored cluster has not waited");
+    world_start(member, (struct world_flags){ .forces = true });
+    await_checked(w, primary, "forced restart");
+    world_close(w);
+}
+
 /* The standby is at or before the fork, or it has writes that the restore has undone. */
 static void standby_after_restore(struct scenario_run *s, bool is_undone)
 {
@@ -195,6 +220,8 @@ const struct scenario scenarios_of_forks[] = {
       test_forks_without_base, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "restores-without-base", "so does an automatic one, which waits for the heartbeat only once",
       test_restores_without_base, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "force-after-restore", "a restore crosses a restored cluster that has archived nothing",
+      test_force_after_restore, .nodes = 1, .backup = ARCHIVE_ONLY },
     { "standby-after-restore", "a standby that cannot cross a restore says how to keep its writes",
       test_standby_after_restore, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "standby-after-rollback", "so does one that has writes which the restore has undone",
