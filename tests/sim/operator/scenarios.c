@@ -319,6 +319,27 @@ static void test_unrecorded_parent(struct scenario_run *s)
     world_close(w);
 }
 
+/* Two restored clusters are lost before their first base backup, and then undone. */
+static void test_lost_without_base(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1 } });
+    struct world_host *h = &w->hosts[FIRST];
+    const struct recovery_target first = { .kind = RECOVERY_TARGET_REVISION,
+                                           .revision = w->oracle.writes[h->acked].revision };
+    restorable_stall_bases(w, 10 * DECISION_MS);
+    world_advance(w, DECISION_MS);
+    for (int i = 0; i < 3; i++) {
+        const struct oracle_cluster *before = w->oracle.primary;
+        world_stop(h, false);
+        scenario_expect(s, archive_restore(w, FIRST, i < 2 ? latest : first), "the restore failed");
+        world_start(h, (struct world_flags){ .supersedes = archive_current(w).number });
+        world_advance(w, DECISION_MS);
+        scenario_expect(s, w->oracle.primary != before, "the restored cluster does not serve");
+    }
+    restorable_stall_bases(w, 0);
+    end(w, FIRST);
+}
+
 static void test_outage_ends(struct scenario_run *s)
 {
     struct world *w = begin(s, false);
@@ -784,6 +805,8 @@ const struct scenario scenarios_of_operators[] = {
       test_unrecorded_twice_fenced, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "unrecorded-parent", "it omits the writes of such an epoch that a forced member has kept",
       test_unrecorded_parent, .nodes = 5, .backup = ARCHIVE_ONLY },
+    { "lost-without-base", "it lists the writes of a restored cluster that has no base backup",
+      test_lost_without_base, .nodes = 1, .backup = ARCHIVE_ONLY },
     { "outage-ends", "a superseded cluster is fenced soon after a long outage of the repository",
       test_outage_ends, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "stale-supersede-flag", "--supersede-timeline gives up only the timeline that it names",

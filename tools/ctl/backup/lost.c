@@ -166,6 +166,46 @@ static bool log_continues_parent(const struct timeline_record *timeline)
     return !timeline_begins_restore(timeline);
 }
 
+/* Whether the replay has to repeat the restore that began the catalog's timeline, because no base
+ * backup has its result. 1.0.0-rc.2 recorded too little for that. */
+static bool restore_is_next(const struct catalog *c, const struct timeline_record *timeline,
+                            const struct replay *replay)
+{
+    return timeline_begins_restore(timeline) && c->segment_count > 0 &&
+           timeline->begin_index == timeline->parent_index + 1 &&
+           (c->base_count == 0 || c->bases[0].pos.index > timeline->begin_index) &&
+           replay_state(replay)->applied.index == timeline->parent_index;
+}
+
+/* Continues a replay on the catalog's timeline. Only a catalog that includes the parent leads
+ * across a restore. */
+static bool log_replay(struct source *s, const struct timeline_record *timeline,
+                       struct replay *replay, struct recovery_target target, redo_change_fn *listen,
+                       void *owner)
+{
+    struct ctl_error ignored;
+    if (!restore_is_next(&s->catalog, timeline, replay))
+        return source_replay_continue(s, replay, &target, listen, owner, &ignored);
+    struct catalog own = s->catalog;
+    struct catalog_horizon fork = CATALOG_NEWEST;
+    fork.index = timeline->parent_index;
+    s->replayed = (struct redo_result){};
+    bool ok = catalog_open_timeline(&s->catalog, s->repository, &timeline->id,
+                                    catalog_window_from(UINT64_MAX), &s->error) &&
+              catalog_extend(&s->catalog, fork) && catalog_inherit(&s->catalog) &&
+              source_replay_continue(s, replay, &target, listen, owner, &ignored);
+    catalog_done(&s->catalog);
+    s->catalog = own;
+    return ok;
+}
+
+static bool log_applies_to(const struct catalog *c, const struct timeline_record *timeline,
+                           const struct replay *replay)
+{
+    return replay && (log_continues_parent(timeline) || restore_is_next(c, timeline, replay) ||
+                      replay_state(replay)->applied.index > timeline->parent_index);
+}
+
 /* Returns a replay at or before `pos`, from a base backup of the timeline or of an ancestor, or
  * NULL if there is none. The caller switches the catalog afterwards. */
 static struct replay *state_find(struct source *s, const struct timeline_record *timeline,
@@ -173,7 +213,6 @@ static struct replay *state_find(struct source *s, const struct timeline_record 
 {
     struct timeline_id id;
     struct timeline_record parent;
-    struct ctl_error ignored;
     if (depth > ANCESTORS_MAX || !catalog_switch(s, &timeline->id))
         return NULL;
     for (size_t i = s->catalog.base_count; i-- > 0;)
@@ -186,9 +225,9 @@ static struct replay *state_find(struct source *s, const struct timeline_record 
     const struct recovery_target target = { .kind = RECOVERY_TARGET_ENTRY, .index = fork.index };
     struct replay *replay = state_find(s, &parent, fork, depth + 1);
     if (replay && catalog_switch(s, &parent.id) &&
-        (log_continues_parent(&parent) ||
+        (log_continues_parent(&parent) || restore_is_next(&s->catalog, &parent, replay) ||
          replay_state(replay)->applied.index >= parent.begin_index))
-        IGNORE(!source_replay_continue(s, replay, &target, NULL, NULL, &ignored),
+        IGNORE(!log_replay(s, &parent, replay, target, NULL, NULL),
                "stopping short of the fork shows as a gap");
     return replay;
 }
@@ -199,8 +238,7 @@ static bool log_print(struct lost *l, struct replay *replay)
 {
     struct source *s = &l->source;
     const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
-    struct ctl_error ignored;
-    bool ok = source_replay_continue(s, replay, &latest, on_change, l, &ignored);
+    bool ok = log_replay(s, l->epoch.timeline, replay, latest, on_change, l);
     if (s->replayed.auth_index > l->epoch.listed.index)
         unknown(l, "users, roles or authentication were changed, but only keys are listed");
     if (s->replayed.lease_index > l->epoch.listed.index)
@@ -305,17 +343,12 @@ static struct replay *timeline_begin(struct lost *l, const struct timeline_recor
     return replay;
 }
 
-static bool log_applies_to(const struct timeline_record *timeline, const struct replay *replay)
-{
-    return replay && (log_continues_parent(timeline) ||
-                      replay_state(replay)->applied.index > timeline->parent_index);
-}
-
 /* Prints the timeline's changes after epoch.listed, up to the first gap. */
 static void timeline_log_print(struct lost *l, const struct timeline_record *timeline)
 {
     struct replay *replay = timeline_begin(l, timeline);
-    if (log_applies_to(timeline, replay) && catalog_switch(&l->source, &timeline->id)) {
+    if (replay && catalog_switch(&l->source, &timeline->id) &&
+        log_applies_to(&l->source.catalog, timeline, replay)) {
         IGNORE(!log_print(l, replay), "timeline_print reports it");
         listed_advance(&l->epoch, replay);
     }
@@ -332,7 +365,7 @@ static struct replay *timeline_print(struct lost *l, const struct timeline_recor
     struct replay *replay = timeline_begin(l, timeline);
     bool ok = catalog_switch(s, &timeline->id);
     for (bool is_open = ok; is_open;) {
-        if (log_applies_to(timeline, replay) ||
+        if (log_applies_to(&s->catalog, timeline, replay) ||
             (replay && !base_after(&s->catalog, timeline->parent_index)))
             ok = log_print(l, replay);
         if (replay) {
