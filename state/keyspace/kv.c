@@ -6,6 +6,12 @@
 #include "state/keyspace/compressed.h"
 #include "state/keyspace/internal.h"
 
+/* Most stores have no quotas and are not full, and their writes should not pay for either. */
+static bool has_quota_rules(const struct keyspace_write *w)
+{
+    return w->is_full || w->ks->quotas->count > 0;
+}
+
 int64_t keyspace_write_revision(const struct keyspace_write *w)
 {
     return w->sub > 0 ? w->revision : w->revision - 1;
@@ -49,7 +55,7 @@ enum keyspace_err keyspace_check_put(struct keyspace_write *w, const Etcdserverp
         }
     }
     if (!r->ignore_value && !r->ignore_lease)
-        return keyspace_quota_check(w, r, ret_error);
+        return has_quota_rules(w) ? keyspace_quota_check(w, r, ret_error) : KEYSPACE_OK;
     struct kv_record prev;
     bool found;
     enum keyspace_err err =
@@ -114,7 +120,8 @@ enum keyspace_err keyspace_put(struct keyspace_write *w, const Etcdserverpb__Put
         trail_stamp(w->ks->trail, w->revision, w->wall_ms, w->user);
     else
         trail_tick(w->ks->trail, w->revision, w->wall_ms);
-    keyspace_quota_on_put(w, r, record.value_bytes, found ? &prev : NULL);
+    if (has_quota_rules(w))
+        keyspace_quota_on_put(w, r, record.value_bytes, found ? &prev : NULL);
     growth_add(w->ks->growth, &record);
     w->ks->counts.puts++;
     w->ks->counts.put_bytes += record.key.size + record.value_bytes;
@@ -177,7 +184,8 @@ static enum keyspace_err delete_one(struct keyspace_write *w, struct kv_cursor *
     if (err != KEYSPACE_OK)
         return err;
     state->deleted++;
-    keyspace_quota_on_delete(w, found->key, found->value_bytes);
+    if (has_quota_rules(w))
+        keyspace_quota_on_delete(w, found->key, found->value_bytes);
     return keyspace_lease_move(w, found->key, found->lease, 0);
 }
 
