@@ -587,7 +587,7 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
                                                             .context = 1, .last_index = 1 };
     put_frame(peer_encode(&forward_query_result.base, NO_BYTES, FRAME_BYTES_MAX));
     put_frame(peer_encode_join_response(&(struct peer_join_response){
-        CLUSTER, 4, "no", true, false, { 9, 2 }, true, true, 1, 5, 1, { "http://a:1" } }));
+        CLUSTER, 4, "no", true, false, { 9, 2 }, true, true, true, 1, 5, 1, { "http://a:1" } }));
     fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
     put_frame(peer_encode_join_query(&query));
