@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "backup/repository/bucket.h"
+#include "backup/repository/patience.h"
 #include "tests/support/http_script.h"
 #include "tests/support/no_cloud.h"
 
@@ -81,7 +82,7 @@ Test(repository_gcs, another_writers_object_is_not_ours_after_a_lost_response)
     end(put(1), REPOSITORY_E_EXISTS);
 }
 
-Test(repository_gcs, a_denial_is_not_final_while_the_token_service_is_busy)
+Test(repository_gcs, a_patient_handle_outlasts_a_busy_token_service)
 {
     static const struct http_step steps[7] = {
         TOKEN("old"),
@@ -91,7 +92,9 @@ Test(repository_gcs, a_denial_is_not_final_while_the_token_service_is_busy)
         TOKEN("new"),
         { { "Bearer new" }, .response = "204 No Content" },
     };
+    struct patience patience = patience_logged();
     begin(steps);
+    patience_set(&repository, 1, &patience);
     end(repository_remove(repository, "x"), REPOSITORY_OK);
 }
 
