@@ -29,7 +29,7 @@ struct weighted_key {
 
 /* Returns the longest prefix that has more than two thirds of the weight, or an empty slice. It
  * ends in '/' or ':', since a generated name may share any number of digits with its neighbours.
- * With `may_be_key`, it may also be a key that has that much weight by itself. The result points
+ * With `may_be_key`, it may also be a key that has that much weight alone. The result points
  * into one of the keys. Takes two passes over them for each of its components. */
 struct slice prefix_dominant(const struct weighted_key *keys, size_t count, bool may_be_key);
 

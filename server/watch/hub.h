@@ -59,7 +59,7 @@ struct hub_options {
      * consume. Must not add or remove watchers. */
     int64_t (*on_events)(struct watcher *watcher, const struct hub_events *events);
     /* The watcher's next revision exceeds the allowance, or reads_next was set. Returns true if the
-     * client will read it by itself, and the hub then ignores the watcher until hub_continue.
+     * client will read it directly, and the hub then ignores the watcher until hub_continue.
      * Otherwise the watcher waits for hub_resume. */
     bool (*on_large)(struct watcher *watcher);
     /* Called after the watcher was removed because the events that it needs next were compacted or,

@@ -6,7 +6,7 @@
  * once a compaction has removed its version. Steady churn therefore weighs only as much as the
  * history that it keeps, and a slow leak stands out against it.
  *
- * The samples are local, and begin anew after a restart or a snapshot. Apply never reads them.
+ * The samples are local, and start over after a restart or a snapshot. Apply never reads them.
  *
  * Owner:    the keyspace.
  * Thread:   the event loop, except for growth_sweep_run.

@@ -26,7 +26,7 @@ struct setting {
  * understood stays as it is, for setting_check or the validation to refuse. */
 const char *setting_normalize(const char *key, const char *text, struct error *error);
 
-/* Checks it by itself. validate.c checks each machine's settings together. */
+/* Checks it in isolation. validate.c checks each machine's settings together. */
 bool setting_check(const struct setting *s, struct error *error) MUST_USE;
 
 /* The next two compare texts that have a line "KEY: VALUE" for each setting. */

@@ -145,7 +145,7 @@ Test(gcs_token, an_external_account_runs_a_program_only_if_that_is_allowed)
     expect(json, (struct http_step[2]){ { { "subject_token=jwt" }, GRANTS("last") } });
 }
 
-/* The token is JSON, encoded once by itself and once more in the form. */
+/* The token is JSON, and the form encodes it a second time. */
 Test(gcs_token, an_external_account_on_aws_signs_a_request_for_its_audience)
 {
     setenv("AWS_ACCESS_KEY_ID", "id", 1);
