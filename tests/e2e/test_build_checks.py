@@ -1,4 +1,4 @@
-"""The checks of the compiler's version and of new code, in a repository of their own."""
+"""The checks of the compiler's version and of new code, in a repository of their own, and the script that CI runs."""
 
 import pathlib
 import shutil
@@ -21,6 +21,7 @@ MISTAKES = [
      "wrong type"),
     ("new.js", "const name = 1;\nconsole.log(name);\n", ("log(name)", "log(name, other)"), "no-undef"),
 ]
+CI_TARGETS = ["deps", "perf-check", "lint", "docs", "test-browser-smoke", "test", "test-slow"]
 
 
 def git(directory, *arguments):
@@ -82,3 +83,16 @@ def test_an_older_tool_is_refused(tmp_path, monkeypatch, tool, program, script, 
     monkeypatch.delenv("CC", raising=False)
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 1 and f"Holdfast needs {needed}" in done.stderr
+
+
+@pytest.mark.parametrize("failing", [None, *CI_TARGETS])
+def test_ci_fails_if_any_of_its_steps_does(tmp_path, monkeypatch, failing):
+    (tmp_path / "make").write_text(f'#!/bin/sh\necho "made $1"\n[ "$1" != "{failing}" ]\n')
+    (tmp_path / "make").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    done = subprocess.run([ROOT / ".ci/run"], capture_output=True, text=True)
+    made = [line.removeprefix("made ") for line in done.stdout.splitlines() if line.startswith("made ")]
+    if failing:
+        assert done.returncode != 0 and failing in made
+    else:
+        assert done.returncode == 0 and sorted(made) == sorted(CI_TARGETS)
