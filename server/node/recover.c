@@ -31,6 +31,7 @@ static enum exit_code exit_code_of_store(enum store_err err)
         return EXIT_CODE_IO;
     case STORE_OK:
     case STORE_E_NOMEM:
+    case STORE_E_INTERNAL:
     case STORE_E_GONE:
         break;
     }

@@ -21,6 +21,7 @@ enum kv_err kv_err_of_store(enum store_err err)
     case STORE_E_VERSION:
     case STORE_E_OLDER:
     case STORE_E_FOREIGN:
+    case STORE_E_INTERNAL:
     case STORE_E_GONE:
         return KV_E_IO;
     }

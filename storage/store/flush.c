@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/number.h"
+#include "storage/store/diagnose.h"
 #include "storage/store/fault_handler.h"
 #include "storage/store/reclaim.h"
 #include "storage/store/write.h"
@@ -260,6 +261,8 @@ static void flush_run(struct io_job *job)
         store_pace_end(&s->pace);
         if (s->failed == STORE_E_NOMEM)
             s->failed = nomem_classify();
+        if (s->failed == STORE_E_INTERNAL)
+            s->failed = store_diagnose(s);
         if (s->failed == STORE_OK) {
             s->next = w.publish;
             s->next_usage = store_usage_measure(s);

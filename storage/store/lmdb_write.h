@@ -13,15 +13,20 @@
 
 #include <stdbool.h>
 #include <sys/types.h>
+#include <sys/uio.h>
 
 /* Call these around mdb_txn_commit; they do not nest. `on_step` is called after each step. */
 void lmdb_write_steps_begin(void (*on_step)(void *owner), void *owner);
 void lmdb_write_steps_end(void);
 bool lmdb_write_in_steps(void);
 
-/* Call this between begin and end, after `size` bytes were written at `offset`. Returns false with
- * errno set if earlier bytes failed to reach the disk, in which case this write must report the
- * error. */
-bool lmdb_write_step(int fd, off_t offset, size_t size) MUST_USE;
+/* The system call that lmdb_write stands in for. */
+typedef ssize_t lmdb_write_call(int fd, const struct iovec *parts, int count, off_t offset);
+
+/* Call this between begin and end. Writes through `call`, in order and at most a step at a time,
+ * and stops at a short write. Returns the bytes written, or -1 with errno set, also if earlier
+ * bytes failed to reach the disk. */
+ssize_t lmdb_write(lmdb_write_call *call, int fd, const struct iovec *parts, int count,
+                   off_t offset) MUST_USE;
 
 #endif

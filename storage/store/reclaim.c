@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "storage/store/free_pages.h"
+#include "storage/tree/page_size.h"
 
 enum { HOLES_MAX = 8192 }; /* per call: about 100 ms, during which no flush can write */
 
@@ -40,16 +41,19 @@ static uint64_t oldest_needed(const struct store *s, MDB_txn *txn)
 
 /* ---- holes ---- */
 
-/* Finds the next run of free pages from *at. Returns its length, or 0 if there is none. */
+/* Finds the next run of free pages from *at that fills whole pages of the kernel. A hole in part of
+ * one would only be written as zeros. Returns its length, or 0 if there is none. */
 static uint64_t run_next(const struct free_pages *pages, uint64_t *at)
 {
+    uint64_t unit = (uint64_t)getpagesize() / STORE_PAGE_BYTES;
     while (*at < pages->page_count) {
         uint64_t end = *at;
         while (free_pages_has(pages, end))
             end++;
+        end -= end % unit;
         if (end > *at)
             return end - *at;
-        *at = end + 1;
+        *at += unit;
     }
     return 0;
 }

@@ -5,16 +5,14 @@
 
 DEFINE_STRERROR(store_strerror, enum store_err, STORE_ERRORS)
 
-/* LMDB's "internal" errors indicate inconsistent pages. MDB_PANIC follows a failed write of LMDB's
- * meta page, which is an I/O error rather than damage. Too many dirty pages would mean that our own
- * bound is wrong. */
+/* MDB_PANIC follows a failed write of LMDB's meta page, which is an I/O error rather than damage.
+ */
 enum store_err store_err_of_mdb(int mdb_code)
 {
     switch (mdb_code) {
     case MDB_SUCCESS:
         return STORE_OK;
     case MDB_MAP_FULL:
-    case MDB_TXN_FULL:
     case ENOSPC:
     case EDQUOT:
     case EFBIG:
@@ -30,13 +28,20 @@ enum store_err store_err_of_mdb(int mdb_code)
     case MDB_CORRUPTED:
     case MDB_INVALID:
     case MDB_INCOMPATIBLE:
-    case MDB_BAD_VALSIZE:
-    case MDB_CURSOR_FULL:
-    case MDB_PAGE_FULL:
+    case MDB_CURSOR_FULL: /* only a cycle makes a tree that deep */
     /* A read transaction keeps returning this after it hits a damaged page, and views are shared.
      * Write transactions are aborted at their first error, so they never see it. */
     case MDB_BAD_TXN:
         return STORE_E_CORRUPT;
+    /* A damaged page can cause these, but so can a bug (storage/store/diagnose.h). */
+    case MDB_PAGE_FULL:
+    case MDB_BAD_VALSIZE:
+    case MDB_TXN_FULL:
+    case MDB_KEYEXIST:
+    case MDB_DBS_FULL:
+    case MDB_BAD_DBI:
+    case MDB_BAD_RSLOT:
+        return STORE_E_INTERNAL;
     default:
         return STORE_E_IO;
     }

@@ -14,6 +14,7 @@
     X(STORE_E_OLDER, "the store " OLDER_FORMAT_TEXT)                               \
     X(STORE_E_FOREIGN, "the store belongs to another cluster")                     \
     X(STORE_E_CORRUPT, "a row in the store has a bad checksum")                    \
+    X(STORE_E_INTERNAL, "internal error in LMDB, with no evidence of damage")      \
     X(STORE_E_GONE, "no longer in the log store")
 
 enum store_err { STORE_ERRORS(ERROR_CONSTANT) };

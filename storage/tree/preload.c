@@ -1,6 +1,5 @@
 #include "storage/tree/preload.h"
 
-#include <sys/mman.h>
 #include <sys/resource.h>
 
 #include "base/assert.h"
@@ -46,9 +45,7 @@ static void run_request(struct loader *l)
     uint64_t *slot = &l->in_flight[l->request_count++ % READAHEAD_REQUESTS_MAX];
     page_await(l, *slot);
     *slot = l->run_end - 1;
-    IGNORE(madvise((void *)(uintptr_t)page_at(l, l->run_first),
-                   (l->run_end - l->run_first) * l->page_bytes, MADV_WILLNEED),
-           "the pages are then read on demand");
+    readahead_request(page_at(l, l->run_first), (l->run_end - l->run_first) * l->page_bytes);
     l->run_first = l->run_end;
 }
 

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "storage/tree/page_size.h"
 
 enum { PAGES_PER_STEP = 4 }; /* the window grows while the scan is sequential */
 
@@ -27,12 +28,18 @@ struct readahead_pages readahead_step(struct readahead_state *a, uintptr_t page)
     return (struct readahead_pages){ first, a->requested_end - first };
 }
 
+void readahead_request(const void *address, size_t bytes)
+{
+    uintptr_t lead = (uintptr_t)address % (unsigned)getpagesize();
+    IGNORE(madvise((void *)((uintptr_t)address - lead), lead + bytes, MADV_WILLNEED),
+           "the pages are then read on demand");
+}
+
 void readahead_on_row(const void *row)
 {
     static _Thread_local struct readahead_state walk;
-    int shift = __builtin_ctz((unsigned)getpagesize());
-    struct readahead_pages pages = readahead_step(&walk, (uintptr_t)row >> shift);
+    struct readahead_pages pages = readahead_step(&walk, (uintptr_t)row / STORE_PAGE_BYTES);
     if (pages.count > 0)
-        IGNORE(madvise((void *)(pages.first << shift), pages.count << shift, MADV_WILLNEED),
-               "the pages are then read on demand");
+        readahead_request((const void *)(pages.first * STORE_PAGE_BYTES),
+                          pages.count * STORE_PAGE_BYTES);
 }

@@ -9,6 +9,7 @@
 #ifndef STORAGE_TREE_READAHEAD_H
 #define STORAGE_TREE_READAHEAD_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 enum {
@@ -36,6 +37,9 @@ struct readahead_pages {
 
 /* Returns the pages to prefetch now that the scan is at this page. Does no I/O. */
 struct readahead_pages readahead_step(struct readahead_state *a, uintptr_t page);
+
+/* Starts reading the kernel's pages that hold these bytes of LMDB's map. Does not wait. */
+void readahead_request(const void *address, size_t bytes);
 
 /* Reports that this thread's scan has reached the row at this address. */
 void readahead_on_row(const void *row);

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "storage/tree/page_size.h"
 
 static void begin(struct tree_env *t)
 {
@@ -15,6 +16,9 @@ void tree_env_init(struct tree_env *t)
 {
     *t = (struct tree_env){ .path = "/tmp/holdfast-tree-XXXXXX", .next_layer_id = 1 };
     ASSERT(mkdtemp(t->path) != NULL);
+    char file[96];
+    ASSERT(snprintf(file, sizeof file, "%s/data.mdb", t->path) < (int)sizeof file);
+    ASSERT(page_size_file_create(file) == 0);
     ASSERT(mdb_env_create(&t->env) == 0);
     ASSERT(mdb_env_set_maxdbs(t->env, 4) == 0);
     ASSERT(mdb_env_set_mapsize(t->env, (size_t)1 << 30) == 0);

@@ -42,7 +42,9 @@ int madvise(void *address, size_t size, int advice)
 {
     if (advice != MADV_WILLNEED || view == NULL)
         return (int)syscall(SYS_madvise, address, size, advice);
-    for (size_t page = page_of(address); page < page_of((char *)address + size); page++) {
+    cr_assert_eq((uintptr_t)address % (unsigned)getpagesize(), 0);
+    const void *first = address > rig.kv->trees.map ? address : rig.kv->trees.map;
+    for (size_t page = page_of(first); page < page_of((char *)address + size); page++) {
         cr_assert_lt(page, PAGES_MAX);
         requested_count += !is_requested[page];
         is_requested[page] = true;
@@ -119,7 +121,8 @@ Test(preload, a_cold_batch_requests_the_pages_of_its_rows_and_no_others)
         cr_assert(is_requested[page] || !is_needed[page], "page %zu", page);
         needed_count += is_needed[page];
     }
-    cr_assert_leq(requested_count, needed_count + tree.ms_branch_pages);
+    size_t per_kernel_page = (size_t)getpagesize() / tree.ms_psize;
+    cr_assert_leq(requested_count, (needed_count + tree.ms_branch_pages) * per_kernel_page);
 }
 
 Test(preload, a_warm_batch_requests_nothing)

@@ -7,14 +7,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/checksum.h"
 #include "storage/store/prewarm.h"
 #include "storage/store/write.h"
+#include "storage/tree/page_size.h"
 #include "tests/support/store_model.h"
+#include "tests/unit/storage/kernel_pages.h"
 
-enum { KEYS = 400, VALUE_BYTES = 6000, LMDB_PAGE_BYTES_MAX = 32 << 10 };
+enum { KEYS = 400, VALUE_BYTES = 6000 };
 
 static struct store_rig rig;
 static int64_t revision = 1;
@@ -30,15 +33,11 @@ char *mdb_version(int *major, int *minor, int *patch)
     return text;
 }
 
-/* LMDB takes the page size of a new file from sysconf. 0: use the real page size. */
-static long kernel_page_bytes;
-
-long sysconf(int name)
+int fallocate(int fd, int mode, off_t offset, off_t size)
 {
-    if (name == _SC_PAGESIZE && kernel_page_bytes != 0)
-        return kernel_page_bytes;
-    long (*real)(int) = dlsym(RTLD_NEXT, "sysconf");
-    return real(name);
+    if (rig.store != nullptr)
+        cr_assert(offset % getpagesize() == 0 && size % getpagesize() == 0);
+    return (int)syscall(SYS_fallocate, fd, mode, offset, size);
 }
 
 static void setup(void)
@@ -173,19 +172,15 @@ static void expect_reclaim_keeps_live_data(void)
     cr_expect_lt(disk_bytes(), before + before / 10);
 }
 
-/* Replaces the store with one created on a kernel with this page size. The test then continues with
- * the real page size, as if the data directory had moved to another machine. */
+/* Replaces the store, and continues on a kernel with this page size. */
 static void recreate_on_kernel(long page_bytes)
 {
     teardown();
-    kernel_page_bytes = page_bytes;
+    kernel_pages_simulate((int)page_bytes);
     setup();
-    kernel_page_bytes = 0;
     MDB_stat stat;
     cr_assert_eq(mdb_env_stat(rig.store->env, &stat), MDB_SUCCESS);
-    cr_assert_geq(stat.ms_psize,
-                  page_bytes < LMDB_PAGE_BYTES_MAX ? page_bytes : LMDB_PAGE_BYTES_MAX);
-    cr_assert_leq(stat.ms_psize, page_bytes);
+    cr_assert_eq(stat.ms_psize, STORE_PAGE_BYTES);
 }
 
 Test(store_reclaim, file_shrinks_with_4_kib_pages)
@@ -228,15 +223,6 @@ Test(store_reclaim, file_shrinks_with_64_kib_pages)
     expect_reclaim_keeps_live_data();
 }
 
-Test(store_reclaim, smallest_transactions_work_with_large_pages)
-{
-    recreate_on_kernel(64 << 10);
-    rig.options.dirty_bytes_max = STORE_DIRTY_BYTES_MIN;
-    store_rig_reopen(&rig);
-    cr_expect_geq(rig.store->dirty_bytes_max, STORE_DIRTY_PAGES_MIN * LMDB_PAGE_BYTES_MAX);
-    fill('a');
-}
-
 Test(store_reclaim, open_reader_keeps_its_view)
 {
     fill('a');
@@ -257,7 +243,7 @@ static void lose_last_commit(size_t page_bytes)
 {
     enum { TXN_OFFSET = 16 + 24 + 2 * 48 + 8 }; /* page header, MDB_meta up to mm_txnid */
     char path[STORE_RIG_PATH_BYTES + 16];
-    static uint8_t pages[2][LMDB_PAGE_BYTES_MAX];
+    static uint8_t pages[2][STORE_PAGE_BYTES];
     snprintf(path, sizeof path, "%s/db", rig.path);
     int fd = open(path, O_RDWR);
     uint64_t txns[2];
@@ -373,12 +359,6 @@ static void expect_all_repacked(long page_bytes)
 Test(store_reclaim, slow_sparse_leaves_are_repacked_with_4_kib_pages)
 {
     expect_all_repacked(4 << 10);
-}
-
-Test(store_reclaim, slow_sparse_leaves_are_repacked_with_larger_pages)
-{
-    expect_all_repacked(16 << 10);
-    expect_all_repacked(64 << 10);
 }
 
 /* At some of these sizes, three rows leave no space for a spacer. */

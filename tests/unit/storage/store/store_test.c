@@ -419,6 +419,9 @@ Test(store, maps_lmdb_error_codes)
         { MDB_INVALID, STORE_E_CORRUPT },
         { MDB_VERSION_MISMATCH, STORE_E_VERSION },
         { MDB_BAD_TXN, STORE_E_CORRUPT },
+        { MDB_PAGE_FULL, STORE_E_INTERNAL },
+        { MDB_BAD_VALSIZE, STORE_E_INTERNAL },
+        { MDB_TXN_FULL, STORE_E_INTERNAL },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         cr_assert_eq(store_err_of_mdb(rows[i].code), rows[i].err, "%d", rows[i].code);
