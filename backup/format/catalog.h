@@ -69,10 +69,11 @@ static inline bool catalog_is_inherited(const struct catalog_ancestor *a, struct
     return pos.index <= a->last.index && (a->last.term == 0 || pos.term <= a->last.term);
 }
 
-/* Whether the timeline is the first of a restored cluster. */
+/* Whether the timeline is the first of a restored cluster, which may have been forced since. */
 static inline bool timeline_begins_restore(const struct timeline_record *timeline)
 {
-    return !timeline->continues && timeline->reason == EPOCH_RESTORE;
+    return (!timeline->continues && timeline->reason == EPOCH_RESTORE) ||
+           (timeline->restore_revision > 0 && timeline->begin_index == timeline->parent_index + 1);
 }
 
 struct catalog {

@@ -64,6 +64,7 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     m.parent_term = timeline->parent_term;
     m.fork_index = timeline->fork.index;
     m.fork_term = timeline->fork.term;
+    m.restore_revision = timeline->restore_revision;
     m.begin_index = timeline->begin_index;
     m.first_revision = timeline->first_revision;
     m.began_ms = timeline->began_ms;
@@ -109,6 +110,7 @@ enum container_err timeline_unpack(const struct backup_keys *keys, struct slice 
                                    .parent_index = m->parent_index,
                                    .parent_term = m->parent_term,
                                    .fork = { .term = m->fork_term, .index = m->fork_index },
+                                   .restore_revision = m->restore_revision,
                                    .begin_index = m->begin_index,
                                    .first_revision = m->first_revision,
                                    .began_ms = m->began_ms,
@@ -120,6 +122,7 @@ enum container_err timeline_unpack(const struct backup_keys *keys, struct slice 
     err = private_hash_unpack(keys, m->private_parent_hash, &t->parent_hash);
     bool ok = m->reason < EPOCH_REASON_COUNT && m->first_revision >= 0 &&
               m->first_revision <= TIMELINE_REVISION_MAX && m->epoch <= TIMELINE_EPOCH_MAX &&
+              m->restore_revision >= 0 && m->restore_revision <= TIMELINE_REVISION_MAX &&
               m->lease_ms <= UINT32_MAX && timeline_id_of(m->cluster_id, m->name, &t->id) &&
               text_copy(t->parent.text, sizeof t->parent.text, m->parent) &&
               text_copy(t->writer, sizeof t->writer, m->writer) &&

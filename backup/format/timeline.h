@@ -43,6 +43,9 @@ struct timeline_record {
     /* The last entry before the epoch, if that belongs to an epoch which had no timeline and so
      * could not be the parent; otherwise zero. */
     struct raft_pos fork;
+    /* If a restore took begin_index, at the start of this epoch or of such an earlier one: the
+     * revision after it. Otherwise, or if the writer does not know it, 0. */
+    int64_t restore_revision;
     /* The epochs of this record and of those before it in this repository, superseded or not.
      * Numbers cannot tell these from others, because a rollback or a clone reuses them. */
     struct epoch_set chain;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "backup/format/tail.h"
+#include "backup/format/timelines.h"
 #include "backup/restore/timestamps.h"
 #include "backup/restore/wait.h"
 #include "base/assert.h"
@@ -81,6 +82,34 @@ bool plan_check_repeatable(const struct catalog *c, const struct plan *plan, str
     return true;
 }
 
+/* The record of a promotion may arrive long after it was sent, while the old cluster goes on
+ * archiving. Its first revision is the one at the fork, plus any bumps. */
+static void late_promotions_warn(const struct catalog *c, const struct plan *plan,
+                                 void (*warn)(void *owner, const char *text), void *owner)
+{
+    for (size_t i = 0; i < c->ancestor_count && plan->end.index <= c->ancestors[i].last.index;
+         i++) {
+        const struct timeline_record *child = &c->ancestors[i].child;
+        const struct timeline_record parent = { .id = c->ancestors[i].id };
+        struct timeline_end end;
+        struct error text;
+        if (child->continues || child->reason != EPOCH_PROMOTION)
+            continue;
+        if (!timelines_end_find(c->repository, &parent, &end, &text)) {
+            error_append(&text, "; timeline %s may have later writes", parent.id.name);
+            warn(owner, text.message);
+        } else if (end.pos.index > child->parent_index &&
+                   (child->first_revision - end.revision) % (int64_t)SUCCESSION_REVISION_BUMP !=
+                       0) {
+            error_set(&text,
+                      "%s has archived nothing, and the cluster that it superseded has archived "
+                      "later writes; to restore those too, add --timeline %s",
+                      timeline_summarize(child).text, parent.id.name);
+            warn(owner, text.message);
+        }
+    }
+}
+
 void plan_warn(const struct catalog *c, const struct plan *plan,
                void (*warn)(void *owner, const char *text), void *owner)
 {
@@ -90,6 +119,8 @@ void plan_warn(const struct catalog *c, const struct plan *plan,
         error_set(&text, "%.600s; skipping this base backup", c->damaged.message);
         warn(owner, text.message);
     }
+    if (plan->recovery_target.kind == RECOVERY_TARGET_LATEST)
+        late_promotions_warn(c, plan, warn, owner);
     if (plan->recovery_target.kind != RECOVERY_TARGET_TIME ||
         plan->recovery_target.wall_ms <= plan->end.wall_ms)
         return;
@@ -307,10 +338,11 @@ static bool fork_cross(struct redo *p, const struct entry_header *header)
     }
     if (child->parent_hash != 0 && !replay_check(p->replay, child->parent_hash))
         return false;
-    /* The record's first revision may include a later bump, which is in the log. */
-    return header->pos.index == at.index + 1 ||
-           replay_restore(p->replay,
-                          p->revision_before > 0 ? p->revision_before : child->first_revision);
+    /* Older records have only the first revision, which may include a later bump in the log. */
+    int64_t revision = child->restore_revision > 0 ? child->restore_revision
+                       : p->revision_before > 0    ? p->revision_before
+                                                   : child->first_revision;
+    return header->pos.index == at.index + 1 || replay_restore(p->replay, revision);
 }
 
 static bool entry_redo(struct redo *p, const struct entry_header *header, struct slice payload)

@@ -7,6 +7,7 @@
 #include "base/number.h"
 #include "server/archiver/contact.h"
 #include "server/archiver/internal.h"
+#include "server/node/replica/transition.h"
 #include "server/node/suspend.h"
 #include "state/members/epoch.h"
 
@@ -65,6 +66,18 @@ static bool waits_for_record(const struct archive *a)
              !succession_has_writes(own, node_machine_state(node)->revision)));
 }
 
+/* A history's log can be replayed only on a base backup, so its first write waits for one. That
+ * takes a few requests, since only bumps have raised the revision and the store is empty. */
+static bool waits_for_base(const struct archive *a)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    const struct succession *own = node_succession(a->options.node);
+    int64_t revision = node_machine_state(a->options.node)->revision;
+    return slot && !slot->has_ended && slot->base_index == 0 && own->reason != EPOCH_PROMOTION &&
+           !succession_has_writes(own, revision) &&
+           revision % (int64_t)SUCCESSION_REVISION_BUMP == 1;
+}
+
 /* Whether no leader is known to have compared the log with the archive since this member started.
  */
 static bool is_uncompared(const struct archive *a)
@@ -102,6 +115,8 @@ static const char *why_suspended(const struct archive *a)
         return "the archive has entries that this cluster lacks";
     if (waits_for_record(a))
         return why_unrecorded(a);
+    if (waits_for_base(a))
+        return "waiting to store the first base backup in the backup repository";
     if (a->options.has_lease && now_ms >= t->lease_ms)
         return "the lease in the backup repository cannot be renewed";
     if (!t->has_result && now_ms < a->chain.outage_ms + PATIENCE_MS)
@@ -565,8 +580,8 @@ static bool has_unsaved_writes(const struct archive *a, const struct succession 
 
 /* A restore replays the parent's log and then this one, so a new epoch also archives the entries
  * that the parent may lack, if this member still has them. A restore takes one index without an
- * entry, and a replay may have to infer its revision from the record's. The slot stays before that
- * index until a timeline is adopted, which may be several epochs later. */
+ * entry, so the record has to give the revision after it. The slot stays before that index until a
+ * timeline is adopted, which may be several epochs later. */
 static void log_reach_back(const struct archive *a, struct chain_check *c)
 {
     const struct replication_slot *slot = archive_slot(a);
@@ -576,6 +591,9 @@ static void log_reach_back(const struct archive *a, struct chain_check *c)
     uint64_t index = slot->index + (node_log_term(a->options.node, slot->index) == 0);
     if (index < c->next.record.begin_index && node_log_term(a->options.node, index) != 0)
         c->next.record.begin_index = index;
+    const struct node_record *own = node_record_of(a->options.node);
+    if (index > slot->index && index == c->next.record.begin_index && index == own->restore_index)
+        c->next.record.restore_revision = own->restore_revision;
 }
 
 /* Returns what has been observed for a whole heartbeat timeout, or zero. */

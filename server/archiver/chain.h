@@ -9,7 +9,8 @@
  *   4. It replicates the record (state/machine/succession.h). Log shipping then uses the timeline.
  *
  * A new epoch serves no clients until step 4. After a promotion, that is waived if the repository
- * is unreachable; the cluster then appends its record later, or is fenced.
+ * is unreachable; the cluster then appends its record later, or is fenced. A cluster that has
+ * never had a key also waits for its first base backup.
  *
  * A bucket's expiry rule removes the marker and the records first, since they are the oldest
  * objects. Overwrites may be forbidden, so the leader stores them again once they are gone. One

@@ -130,6 +130,8 @@ static bool record_of_pb(const Holdfastpb__NodeRecord *pb, struct node_record *r
         .is_archived = pb->is_archived,
         .is_sole_copy = pb->is_sole_copy,
         .is_copy = pb->is_copy,
+        .restore_index = pb->restore_index,
+        .restore_revision = pb->restore_revision,
         .bootstrap_bytes = pb->bootstrap.len,
         .initial_members_bytes = pb->initial_members.len,
     };
@@ -288,6 +290,8 @@ int record_save(struct io *io, int dir_fd, const struct node_record *record)
         .is_archived = r->is_archived,
         .is_sole_copy = r->is_sole_copy,
         .is_copy = r->is_copy,
+        .restore_index = r->restore_index,
+        .restore_revision = r->restore_revision,
         .split_brain = pb_of_slice(witness_terms_encode(&r->split_brain, split_brain)),
     };
     return file_write(io, dir_fd, &pb);

@@ -114,6 +114,10 @@ struct node_record {
     struct sent_record sent;         /* STATE_STANDBY */
     struct former_cluster former;
     struct lineage_pos min_point; /* server/node/min_point.h */
+    /* The index that a restore of this directory took, which has no log entry, and the revision
+     * after it. Zero: it was not restored, or its cluster has yet to form. */
+    uint64_t restore_index;
+    int64_t restore_revision;
     enum node_caught_up caught_up;
     struct disputes disputes;
     /* The proof that has stopped this member (server/cluster/split_brain.h); empty: none. */

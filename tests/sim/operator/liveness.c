@@ -18,12 +18,22 @@ static const struct node_debug_state *healthy_member(const struct world_host *h)
     return is_healthy ? node : NULL;
 }
 
+/* Whether the cluster has never had a key, and a fault holds up its first base backup. */
+static bool awaits_first_base(const struct world_host *h, const struct node *node)
+{
+    const struct world *w = h->world;
+    const struct replication_slots *slots = node_repl_slots(node);
+    return node_machine_state(node)->revision % (int64_t)SUCCESSION_REVISION_BUMP == 1 &&
+           slots->count > 0 && slots->items[0].base_index == 0 &&
+           (w->restorable.stall_us != 0 || h->healthy_us > w->sim->now_us);
+}
+
 static bool is_exempt(const struct world_host *h, const struct node_debug_state *node)
 {
     const struct succession *s = node_succession(node->node);
     bool is_new = s->lineage.timeline == 0 || s->lineage.unrecorded > 0 ||
                   s->lineage.epoch != epoch_of(node->status.term) ||
-                  node_status(node->node).new_cluster_due;
+                  node_status(node->node).new_cluster_due || awaits_first_base(h, node->node);
     return s->fence.index != 0 || is_new ||
            (h->world->shape.has_lease && h->healthy_us > h->world->sim->now_us);
 }

@@ -4,11 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backup/format/timelines.h"
 #include "state/machine/succession.h"
 #include "state/members/epoch.h"
 #include "tests/sim/exempt.h"
-#include "tests/sim/fake_repository.h"
 #include "tests/sim/host.h"
 
 enum { RETURNS_AFTER_ROLLBACK = 2 };
@@ -320,22 +318,6 @@ void oracle_check_reaches(struct oracle *o, uint32_t last, int64_t revision)
                  missing);
 }
 
-/* Whether the cluster was bootstrapped and never stored a base backup. Its log has no state to be
- * replayed on, so the repository holds none of its writes in a usable form. */
-static bool lacks_first_base(const struct oracle *o, const struct oracle_cluster *c)
-{
-    struct timeline_record record;
-    struct base base;
-    struct error error;
-    if (c->epoch != 0 || c->timeline.number == 0)
-        return false;
-    struct repository *r = fake_repository_reader_open(o->sim->fake_repository);
-    bool lacks = fetch_record(r, o->cluster_id, c->timeline.number, &record, &error) == FETCH_OK &&
-                 fetch_base_newest(r, &record.id, UINT64_MAX, &base, &error) == FETCH_ABSENT;
-    repository_close(r);
-    return lacks;
-}
-
 static bool may_vanish(const struct oracle *o, const struct oracle_write *w, bool is_complete)
 {
     if (w->acked_us < o->rolled_back_us || are_unrelated(o, w->cluster, o->primary))
@@ -345,8 +327,7 @@ static bool may_vanish(const struct oracle *o, const struct oracle_write *w, boo
     bool has_lost_record =
         o->has_lost_records && w->cluster->primary_us != 0 && w->cluster->timeline.number == 0;
     if (!is_complete)
-        return o->is_pruned || has_lost_record ||
-               ((is_wiped || is_forced) && (!w->is_archived || lacks_first_base(o, w->cluster)));
+        return o->is_pruned || has_lost_record || (!w->is_archived && (is_wiped || is_forced));
     return (!w->is_recorded || o->has_lost_records) && is_wiped;
 }
 

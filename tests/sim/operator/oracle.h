@@ -31,7 +31,6 @@
  *   the writes of a cluster whose record was removed.
  * - A `standby lost` that fails may omit unarchived writes of a cluster whose member has since been
  *   wiped, forced or removed by a forced one, and anything after a prune has removed a base backup.
- *   No write of a bootstrapped cluster counts as archived unless it stored a base backup.
  *
  * Owner:  the world (embedded).
  * Errors: a violation fails the run (sim_fail). */

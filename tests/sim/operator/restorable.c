@@ -10,7 +10,7 @@
 
 /* Returns how many timelines lie between this one and the last base backup of its history, itself
  * included. Returns 0 if there is none, or if a record says that its cluster no longer had the
- * entries after the fork when it began to archive. */
+ * entries after the fork when it began to archive. A restore takes one index without an entry. */
 static uint32_t baseless_count(struct repository *r, struct timeline_record timeline)
 {
     struct error error;
@@ -19,7 +19,7 @@ static uint32_t baseless_count(struct repository *r, struct timeline_record time
     uint32_t count = 0;
     for (; fetch_base_newest(r, &timeline.id, below, &base, &error) != FETCH_OK; count++) {
         below = min_u64(below, timeline.parent_index + 1);
-        if (timeline.begin_index > timeline.parent_index + timeline_begins_restore(&timeline) ||
+        if (timeline.begin_index > timeline.parent_index + 1 ||
             timelines_parent(r, &timeline, &error) != FETCH_OK)
             return 0;
     }
@@ -175,6 +175,114 @@ static void test_force_after_restore(struct scenario_run *s)
     world_close(w);
 }
 
+static bool is_restored_epoch_applied(const struct world_host *h)
+{
+    const struct node_debug_state *node = sim_host_inspect(h->host);
+    return node && node_succession(node->node)->lineage.unrecorded > 0;
+}
+
+/* The restored cluster stops before it has a record, so its successor must record the restore. */
+static void test_force_unrecorded_restore(struct scenario_run *s)
+{
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    const struct world_shape shape = { .sizes = { 3 }, .has_lease = prng_below(&s->rng, 2) };
+    struct world *w = world_open(s, &shape);
+    const struct oracle_cluster *primary = w->oracle.primary;
+    const uint32_t number = archive_current(w).number;
+    world_advance(w, ORACLE_ARCHIVED_US / 1000);
+    restorable_stall_bases(w, FOREVER_MS);
+    site_stop(w, 0);
+    scenario_expect(s, archive_restore(w, 0, latest), "the restore failed");
+    WORLD_EACH (h, w)
+        world_start(h, (struct world_flags){ .follows = false });
+    for (uint64_t ms = 0; !scenario_has_failed(s) && !is_restored_epoch_applied(w->hosts);
+         ms += 10) {
+        scenario_expect(s, ms < TAKEOVER_MS, "the restored cluster has not formed");
+        world_advance(w, 10);
+    }
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS / 4);
+    WORLD_EACH (h, w)
+        world_stop(h, false);
+    scenario_expect(s, archive_current(w).number == number, "the restored cluster has a record");
+    world_start(w->hosts, (struct world_flags){ .forces = true });
+    if (prng_below(&s->rng, 2)) { /* by then, its store is past the restore */
+        world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS / 2);
+        world_force_again(w->hosts);
+        world_start(w->hosts, (struct world_flags){ .forces = true });
+    }
+    await_checked(w, primary, "forced restart");
+    scenario_expect(s, archive_current(w).reason == EPOCH_FORCE, "the restart was not forced");
+    restorable_stall_bases(w, 0);
+    recovery_finish(w);
+    world_close(w);
+}
+
+/* The restored cluster supersedes a later one, so its log begins with a second revision bump. It
+ * restarts before its first segment, which then cannot say what the revision was. */
+static void test_restart_after_second_bump(struct scenario_run *s)
+{
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1, 1 } });
+    struct world_host *member = &w->hosts[0], *standby = &w->hosts[1];
+    const struct oracle_cluster *primary = w->oracle.primary;
+    site_stop(w, 0);
+    scenario_expect(s, archive_restore(w, 0, latest), "the restore failed");
+    command_promote(standby, (struct promote_flags){ .forces = true }, WORLD_PATIENCE_MS);
+    world_advance(w, ORACLE_ARCHIVED_US / 1000);
+    scenario_expect(s, w->oracle.primary != primary, "the promotion failed");
+    primary = w->oracle.primary;
+    site_stop(w, 1);
+    restorable_stall_bases(w, FOREVER_MS);
+    world_start(member, (struct world_flags){ .supersedes = archive_current(w).number });
+    world_advance(w, 50);
+    scenario_expect(s, archive_current(w).reason == EPOCH_RESTORE, "it has stored no record");
+    world_start(member, member->flags);
+    await_checked(w, primary, "restore");
+    world_close(w);
+}
+
+/* A cluster starts over while base backups fail, and may be forced before one succeeds. */
+static void test_bootstrap_without_base(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1 } });
+    struct world_host *member = &w->hosts[0];
+    const struct oracle *o = &w->oracle;
+    const struct timeline_record old = archive_current(w);
+    restorable_stall_bases(w, FOREVER_MS);
+    world_wipe(member);
+    world_start(member, (struct world_flags){ .start_over = { old.history, old.number } });
+    for (uint32_t number = old.number + 1; number <= old.number + 2; number++) {
+        world_advance(w, TAKEOVER_MS / 4);
+        scenario_expect(s, archive_current(w).number == number, "no timeline has begun");
+        scenario_expect(s, o->cluster_count == 1,
+                        "a write that cannot be restored was acknowledged");
+        if (number == old.number + 1)
+            world_start(member, (struct world_flags){ .forces = true });
+    }
+    restorable_stall_bases(w, 0);
+    scenario_expect(s, world_await_primary(w, ORACLE_NOTICE_US, TAKEOVER_MS), "no write succeeds");
+    recovery_finish(w);
+    world_close(w);
+}
+
+/* The record of an abandoned promotion arrives after the primary has archived more writes. The
+ * oracle fails a restore that omits them without a warning. */
+static void test_restore_after_late_record(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1, 1 } });
+    struct world_host *standby = &w->hosts[1];
+    const struct oracle *o = &w->oracle;
+    world_fault_set(standby, WORLD_LATE_PUTS);
+    command_promote(standby, (struct promote_flags){ .forces = true }, 1500);
+    world_advance(w, TAKEOVER_MS / 3);
+    world_fault_set(standby, WORLD_HEALTHY);
+    scenario_expect(s, archive_current(w).reason == EPOCH_PROMOTION, "no record has arrived");
+    scenario_expect(s, !oracle_includes(o, archive_drill(w), o->archived),
+                    "the record does not precede the archived writes");
+    recovery_finish(w);
+    world_close(w);
+}
+
 /* The standby is at or before the fork, or it has writes that the restore has undone. */
 static void standby_after_restore(struct scenario_run *s, bool is_undone)
 {
@@ -222,6 +330,14 @@ const struct scenario scenarios_of_forks[] = {
       test_restores_without_base, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "force-after-restore", "a restore crosses a restored cluster that has archived nothing",
       test_force_after_restore, .nodes = 1, .backup = ARCHIVE_ONLY },
+    { "force-unrecorded-restore", "it also crosses one that has not even stored its record",
+      test_force_unrecorded_restore, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "restart-after-second-bump", "it tells the restore's revision bump from one in the log",
+      test_restart_after_second_bump, .nodes = 2, .backup = ARCHIVE_ONLY },
+    { "bootstrap-without-base", "a new cluster accepts no write before its first base backup",
+      test_bootstrap_without_base, .nodes = 1, .backup = ARCHIVE_ONLY },
+    { "restore-after-late-record", "a restore warns of the writes that a late promotion hides",
+      test_restore_after_late_record, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "standby-after-restore", "a standby that cannot cross a restore says how to keep its writes",
       test_standby_after_restore, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "standby-after-rollback", "so does one that has writes which the restore has undone",

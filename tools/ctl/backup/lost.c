@@ -272,7 +272,7 @@ static void gap_print(struct lost *l, const struct machine_state *before, struct
                     before->applied.index < timeline->parent_index;
     /* A record that was stored late has a first revision above the writes that preceded it. */
     bool has_early_writes =
-        log_continues_parent(timeline) &&
+        (timeline->continues || timeline->reason != EPOCH_RESTORE) &&
         (revision != 0
              ? (timeline->first_revision - revision) % (int64_t)SUCCESSION_REVISION_BUMP != 0
              : (timeline->begin_index > timeline->parent_index && timeline->parent_index > 0) ||
