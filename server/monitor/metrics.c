@@ -65,6 +65,7 @@ static const struct metric metrics[] = {
       "Bytes of that size that are in use, and count against the quota." },
     { "holdfast_log_store_bytes", GAUGE, AT(db.log_bytes),
       "Bytes of the store file that hold the Raft log." },
+    { "holdfast_store_format", GAUGE, AT(store_format), "Version of the store's format." },
     { "etcd_server_quota_backend_bytes", GAUGE, AT(status.quota_bytes),
       "Store size in use at which NOSPACE is raised; 0 if there is no quota." },
     { "etcd_mvcc_db_open_read_transactions", GAUGE, AT(views_open), "Number of open read views." },

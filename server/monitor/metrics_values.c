@@ -11,6 +11,7 @@
 #include "server/node/replica/transition.h"
 #include "server/node/suspend.h"
 #include "server/standby/standby.h"
+#include "storage/convert/convert.h"
 
 static void read_alarms(struct metrics_values *v, const struct machine_alarms *alarms)
 {
@@ -161,6 +162,7 @@ void metrics_values_read(const struct monitor *p, struct metrics_values *v)
         .memtable_bytes = kv_memtable_bytes(node_kv(node)),
         .health_passed = p->probes.health_passed,
         .health_failed = p->probes.health_failed,
+        .store_format = store_format(),
         .started_s = p->started_s,
         .has_backup_lease = p->has_lease,
         .log_lines_dropped = log_lines_dropped(),

@@ -36,6 +36,7 @@ struct metrics_values {
     uint64_t disk_us;
     enum placement_cause degradation;
     uint64_t disk_low;
+    uint64_t store_format;
     uint64_t disk_free_bytes;
     uint64_t old_data_bytes;
     uint64_t revision;

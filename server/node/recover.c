@@ -4,6 +4,7 @@
 #include "server/node/recover.h"
 
 #include "base/log.h"
+#include "server/node/convert.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/persist.h"
@@ -316,12 +317,40 @@ static enum exit_code marker_advance(struct node *node, struct error *error)
 
 /* ---- opening the components ---- */
 
+/* Says how to go on after a failed conversion. A member may give up its data only while the others
+ * have it (I7), which it cannot find out before it runs. */
+static enum exit_code conversion_error(const struct node *node, enum store_err err,
+                                       const struct error *cause, struct error *error)
+{
+    const char *copy = node_is_read_only(node)
+                           ? ", or move the data directory away so that a standby takes a new copy"
+                       : is_sole_member(node)
+                           ? ""
+                           : ". Or, only if the other voters are a healthy quorum, delete this "
+                             "member's data directory, so that it gets a copy from the leader";
+    error_set(error,
+              "cannot convert the store %.150s to the new format: %.250s. Nothing was changed, so "
+              "the previous version still starts. %s%s; see docs/how-to/upgrade.md",
+              node->options.store_path, cause->message,
+              err == STORE_E_NOSPACE ? "Free up space or enlarge the disk"
+                                     : "Restore a backup with this version",
+              copy);
+    return exit_code_of_store(err);
+}
+
 static enum exit_code open_store(struct node *node, struct store_state *state, struct error *error)
 {
     const char *path = node->options.store_path;
     struct store_options options = node_store_options(node);
     struct error cause = { 0 };
     enum store_err err = store_open(&node->store, &options, state, &cause);
+    if (err == STORE_E_OLDER) {
+        err = node_store_convert(node, &cause);
+        if (err == STORE_E_NOSPACE || (err == STORE_E_CORRUPT && is_sole_member(node)))
+            return conversion_error(node, err, &cause, error);
+        if (err == STORE_OK)
+            err = store_open(&node->store, &options, state, &cause);
+    }
     if (err == STORE_E_CORRUPT && node->repair.state != REPAIR_QUARANTINE) {
         LOG_WARNF("the store is damaged", log_text("path", path), log_text("why", cause.message));
         enum exit_code code = quarantine_store(node, REPAIR_CAUSE_OPEN, error);

@@ -9,7 +9,8 @@
 
 #include "base/assert.h"
 #include "base/shortage.h"
-#include "storage/store/access.h"
+#include "storage/store/meta.h"
+#include "storage/store/peek.h"
 
 static enum store_err err_of_errno(int code)
 {
@@ -106,6 +107,21 @@ enum store_err store_switch(const char *data_dir)
     return err == STORE_OK ? store_dir_remove(data_dir, STORE_DIR_OLD) : err;
 }
 
+/* The previous version may have received it. It is converted once it has become the store. */
+static enum store_err unconverted_inspect(const char *data_dir, struct raft_pos *ret_pos)
+{
+    char path[STORE_PATH_BYTES_MAX];
+    struct store_peek peek = {};
+    struct arena arena;
+    if (!path_put(path, data_dir, STORE_DIR_NEW "/" LAYOUT_STORE_FILE))
+        return STORE_E_IO;
+    arena_init(&arena, 4 * STORE_META_BYTES_MAX);
+    enum store_err err = store_peek(path, &arena, &peek);
+    arena_done(&arena);
+    *ret_pos = peek.state.applied;
+    return err;
+}
+
 /* Checks whether store.new has published anything, and at which position. A store that cannot be
  * opened is incomplete. */
 static enum store_err new_store_inspect(const char *data_dir, const struct store_options *options,
@@ -122,6 +138,8 @@ static enum store_err new_store_inspect(const char *data_dir, const struct store
     struct store_state state;
     enum store_err err = store_open(&store, &inspected, &state, &error);
     store_close(store);
+    if (err == STORE_E_OLDER)
+        err = unconverted_inspect(data_dir, &state.applied);
     if (err == STORE_E_CORRUPT || err == STORE_E_FOREIGN)
         return STORE_OK;
     *ret_complete = err == STORE_OK && state.applied.index > 0;

@@ -1,4 +1,4 @@
-/* access.h: the store interfaces that storage/kv and storage/snapshot need beyond store.h. */
+/* access.h: the store interfaces that the rest of storage/ needs beyond store.h. */
 #ifndef STORAGE_STORE_ACCESS_H
 #define STORAGE_STORE_ACCESS_H
 
@@ -7,6 +7,11 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "storage/store/store.h"
+
+/* Like store_open, for a file with another name in the store's directory. */
+enum store_err store_open_file(struct store **ret_s, const struct store_options *options,
+                               const char *file, struct store_state *ret_state, struct error *error)
+    MUST_USE;
 
 /* The handles through which views read. Owned by the store. */
 struct store_handles {

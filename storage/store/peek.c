@@ -33,12 +33,12 @@ static enum store_err read_state(MDB_env *env, struct arena *arena, struct store
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     rc = mdb_dbi_open(txn, "meta", 0, &dbi);
-    enum store_err err =
-        rc == MDB_SUCCESS ? store_meta_get(txn, dbi, arena, &meta) : store_err_of_mdb(rc);
-    if (err == STORE_OK) {
+    enum store_err err = rc == MDB_SUCCESS ? store_meta_get_convertible(txn, dbi, arena, &meta)
+                                           : store_err_of_mdb(rc);
+    if (err == STORE_OK)
         peek->state = meta.state;
+    if (err == STORE_OK && peek->row_key.size > 0)
         err = read_row(txn, arena, peek);
-    }
     mdb_txn_abort(txn);
     return err;
 }

@@ -26,6 +26,7 @@ i=0; while [ ! -e stop ]; do
     [ $((i % 5)) != 0 ] || ctl del scratch/$1/ --prefix || true
     sleep 0.2
 done; touch stopped-$1"""
+DATA = "/var/lib/holdfast/data"
 WRITERS = ["a", "b"]
 
 
@@ -79,6 +80,15 @@ class Regions:
         self.restart_with(directory, self.standbys)
         for host in self.hosts:
             self.sh(f"ssh {host} 'cmp /proc/$(cat /var/lib/pid)/exe {directory}/holdfastd'")
+
+    def roll_back(self):
+        """The old version cannot read a converted store, so each node starts again without data."""
+        self.install(OLD.directory, [None, *self.hosts])
+        for host in self.hosts:
+            code, log = self.machines.call(f"ssh {host} sudo systemctl restart holdfast")
+            assert code != 0 and "written by a newer version" in log
+            self.sh(f"ssh {host} 'mv {DATA}/member /var/lib/holdfast/member.saved; systemctl start holdfast'")
+            self.expect_healthy()
 
     def start_load(self):
         self.sh("rm -f stop stopped-*")
@@ -152,7 +162,7 @@ def test_upgrade_roll_back_and_finish(regions):
     assert "Issue" not in regions.sh(f"holdfastctl apply --yes prod; {CTL} backup now")
     regions.sh("cmp prod/cluster.yaml written-by-rc2; holdfastctl apply prod --check-drift")
 
-    regions.rolling_restart_with(OLD.directory)
+    regions.roll_back()
     regions.sh(f"holdfastctl apply --yes prod; {CTL} backup verify --replay; {CTL} backup drill")
 
     regions.rolling_restart_with(BUILD)
@@ -168,7 +178,42 @@ def test_upgrade_roll_back_and_finish(regions):
     host = regions.members[0]
     regions.install(OLD.directory, [host])
     code, log = regions.machines.call(f"ssh {host} sudo systemctl restart holdfast")
-    assert code != 0 and "feature level" in log
+    assert code != 0 and "written by a newer version" in log
+
+
+@pytest.mark.parametrize("regions", [(3, 1)], indirect=True)
+def test_no_node_is_restarted_while_one_lacks_the_space_to_convert(regions):
+    regions.stop_load()
+    full = [regions.members[2], regions.standbys[0]]
+    for host in full:
+        regions.sh(f"""ssh {host} 'systemctl stop holdfast; mv {DATA} /var/lib/moved; mkdir {DATA}
+            mount -t tmpfs -o size=160m tmpfs {DATA}; cp -a /var/lib/moved/. {DATA}; systemctl start holdfast'""")
+        for _ in range(2):  # the node then deletes its reserve
+            regions.sh(f"ssh {host} 'head -c $(($(df -B1 --output=avail {DATA} | tail -1) - 4000000)) /dev/zero "
+                       f">>{DATA}/member/filler'")
+            regions.succeeds(f"ssh {host} test ! -e {DATA}/member/reserve")
+    regions.install(BUILD, [None, *regions.hosts])
+    regions.sh("echo '  scrub-interval: 12h' >>prod/cluster.yaml")
+    regions.succeeds(f"{CTL} rolling-restart 'false {{name}}' 2>&1 | grep 'n3 needs .*{full[1]}:2379 needs'")
+    for command in f"{CTL} rolling-restart --unit holdfast", "holdfastctl apply --yes prod":
+        code, output = regions.machines.call(command)
+        assert code != 0 and "nothing was restarted" in output and f"{full[1]}:2379 needs" in output
+    assert "the command failed" in regions.machines.call(f"{CTL} rolling-restart --skip-space-check 'false {{name}}'")[1]
+    assert not any("converting" in regions.log_of(host) for host in regions.hosts)
+
+
+@pytest.mark.parametrize("regions", [(1, 0)], indirect=True)
+def test_apply_waits_while_a_conversion_makes_progress(regions):
+    """Each of the conversion's 13 commits takes a second."""
+    regions.sh(f"""mkdir /srv/slow; cp {BUILD}/holdfastctl /srv/slow; cp {BUILD}/holdfastd /srv/slow/real
+        cat >/srv/slow/holdfastd <<'END'\n#!/bin/sh
+exec strace -D -o /dev/null -P {DATA}/member/snap/db.converting --inject=fdatasync:delay_enter=1s /srv/slow/real "$@"
+END
+        chmod -R a+rx /srv/slow; echo '  scrub-interval: 12h' >>prod/cluster.yaml""")
+    regions.install("/srv/slow", [None, *regions.hosts])
+    output = regions.machines.call("holdfastctl apply --yes prod --timeout 8s")[1]
+    assert "Waiting for the store to be converted" in output and "Done." in output, output
+    regions.expect_all_writes()
 
 
 def test_either_version_continues_alone_and_rebuilds_the_other(regions):

@@ -9,6 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/escape.h"
+#include "tools/ctl/cluster/conversion.h"
 #include "tools/ctl/cluster/member_command.h"
 #include "tools/ctl/cluster/restart_check.h"
 #include "tools/ctl/cluster/state.h"
@@ -16,6 +17,9 @@
 
 static const struct flag unit_flag =
     FLAG("unit", FLAG_TEXT, "", "systemd unit to restart on each machine, over ssh");
+static const struct flag skip_space_check_flag = FLAG(
+    "skip-space-check", FLAG_BOOL, "false",
+    "restart even if a node lacks the disk space to convert its store to this version's format");
 
 enum { POLL_MS = 200, TIMEOUT_MS = 120000, DOWN_TIMEOUT_MS = 10000 };
 
@@ -52,6 +56,7 @@ struct restarted {
     uint64_t id;
     uint64_t start_s; /* process start time before the command; 0: unknown */
     bool was_down;
+    uint64_t conversion_ms; /* how long it may stay down to convert its store */
 };
 
 static bool has_restarted(const struct ctl *ctl, const struct restarted *r)
@@ -121,7 +126,7 @@ static bool wait_until_ready(const struct ctl *ctl, struct ctl_error *ret_error)
 static bool wait_for_restart(const struct ctl *ctl, struct restarted *r,
                              struct ctl_error *ret_error)
 {
-    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS + r->conversion_ms;
     for (;;) {
         struct restart_check restart_check;
         if (cluster_check(ctl, r, &restart_check, ret_error)) {
@@ -148,7 +153,8 @@ static bool restart(const struct ctl *ctl, const char *template,
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", refusal);
     printf("%s: %s\n", member->name, command);
     fflush(stdout);
-    struct restarted restarted = { member->id, ctl_state_start_time_s(ctl, member->id), false };
+    struct restarted restarted = { member->id, ctl_state_start_time_s(ctl, member->id), false,
+                                   conversion_ms_max(ctl, member->id) };
     if (!ctl_maintenance_set(ctl, member->id, true, ret_error))
         return false;
     int status = system(command);
@@ -174,6 +180,16 @@ static bool restart(const struct ctl *ctl, const char *template,
     return ok && (!is_interrupted || ctl_fail(ret_error, CTL_EXIT_ERROR, "interrupted"));
 }
 
+static bool space_check(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    struct error why;
+    return ctl_flag_bool(&ctl->args, &skip_space_check_flag) ||
+           conversion_check_space(ctl, ctl_flag_slice(&ctl->args, &ctl_standby_endpoints_flag),
+                                  &why) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "%s. If the nodes keep their version, pass --skip-space-check", why.message);
+}
+
 static enum ctl_exit rolling_restart_run(struct ctl *ctl)
 {
     CTL_ARENA(arena);
@@ -185,7 +201,7 @@ static enum ctl_exit rolling_restart_run(struct ctl *ctl)
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGHUP, &action, NULL);
-    if (!wait_until_ready(ctl, &error))
+    if (!wait_until_ready(ctl, &error) || !space_check(ctl, &error))
         return ctl_report(ctl, &error);
     const Holdfastpb__ClusterStateResponse *state = ctl_state_get(ctl, &arena, &error);
     if (!state)
@@ -214,5 +230,5 @@ const struct ctl_command ctl_rolling_restart_command = {
                "Waits for each member to catch up before continuing, and stops at the first error.",
     .is_action = true,
     .run = rolling_restart_run,
-    .flags = CTL_COMMAND_FLAGS(&unit_flag),
+    .flags = CTL_COMMAND_FLAGS(&unit_flag, &skip_space_check_flag),
 };

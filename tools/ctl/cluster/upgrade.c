@@ -69,6 +69,9 @@ static void print_next(struct output *o, uint32_t level, uint32_t newest, size_t
                        "by `holdfastctl upgrade finish`, or automatically after a day. After that, "
                        "rollback is\n"
                        "no longer possible.\n");
+    if (level != newest)
+        output_line(o, "To roll back to 1.0.0-rc.2, replace the upgraded members one at a time: it "
+                       "cannot read\ntheir data directories. See docs/how-to/upgrade.md.\n");
 }
 
 /* Waits for the feature level to rise. The leader has accepted the request, but a leader change
@@ -138,7 +141,8 @@ const struct ctl_command ctl_upgrade_command = {
     .summary = "Shows the progress of a rolling upgrade, or finishes it",
     .details =
         "You can roll back to the previous version until the upgrade is finished. It finishes\n"
-        "automatically once all members have run the new version for a day.",
+        "automatically once all members have run the new version for a day. 1.0.0-rc.2 cannot\n"
+        "read an upgraded data directory, so its members must start with empty ones.",
     .examples = "holdfastctl upgrade\n"
                 "holdfastctl upgrade finish",
     .has_json = true,

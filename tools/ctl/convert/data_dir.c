@@ -165,7 +165,10 @@ static bool keys_load(struct conversion *c, const char *source)
 
 static bool has_space(struct conversion *c)
 {
+    struct stat store;
     uint64_t bytes = SPARE_BYTES;
+    if (fstatat(c->lock.dir_fd, LAYOUT_STORE_DIR "/" LAYOUT_STORE_FILE, &store, 0) == 0)
+        bytes += (uint64_t)store.st_blocks * 512; /* the copy of the store is rewritten */
     if (!succeeds(c, rc1_tree_copy(c->lock.dir_fd, -1, uncopied, &bytes)))
         return false;
     int64_t free_bytes = file_system_free_bytes(c->member);

@@ -1,7 +1,8 @@
-/* Turns a store of format 8 into one of format 9, and then reads all of it as a member would.
+/* Turns a store of format 8 into one of format 9, converts that as a member would, and then reads
+ * all of it.
  *
- * The trees of keys and revisions are the same in both. The layouts in this file are those of the
- * two formats, and so stay as they are when the store's change. */
+ * The trees of keys and revisions are the same in 8 and 9. The layouts in this file are those of
+ * the two formats, and so stay as they are when the store's change. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,7 +14,7 @@
 #include "proto/pb_arena.h"
 #include "rpc/loop/loop.h"
 #include "state.pb-c.h"
-#include "storage/disk/layout.h"
+#include "storage/convert/convert.h"
 #include "storage/snapshot/source.h"
 #include "storage/store/address_space.h"
 #include "storage/tree/table.h"
@@ -360,8 +361,10 @@ static enum snapshot_err store_verify(struct rc1_copy *copy, const char *dir, ui
                                            .keys = copy->keys };
     struct store *store = nullptr;
     struct store_state state;
-    enum snapshot_err err =
-        snapshot_err_of_store(store_open(&store, &options, &state, copy->error));
+    const struct store_convert_options conversion = { .store = options, .cache_bytes = UINT64_MAX };
+    enum snapshot_err err = snapshot_err_of_store(store_convert(&conversion, copy->error));
+    if (err == SNAPSHOT_OK)
+        err = snapshot_err_of_store(store_open(&store, &options, &state, copy->error));
     if (err == SNAPSHOT_OK && state.applied.index > 0)
         err = rows_read(copy->loop, store);
     store_close(store);

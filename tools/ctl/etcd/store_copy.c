@@ -10,6 +10,7 @@
 #include "backup/restore/wait.h"
 #include "rpc/loop/loop.h"
 #include "state/keyspace/lease_rows.h"
+#include "storage/convert/convert.h"
 #include "storage/snapshot/export.h"
 #include "storage/store/copy.h"
 
@@ -35,11 +36,16 @@ static void faults_handle(void (*handler)(int))
 
 /* ---- the export ---- */
 
+static const char *temporary_dir(void)
+{
+    const char *dir = getenv("TMPDIR");
+    return dir && dir[0] != '\0' ? dir : "/tmp";
+}
+
 /* A container may have no writable directory for it. */
 static FILE *temporary_open(void)
 {
-    const char *dir = getenv("TMPDIR");
-    int fd = open(dir && dir[0] != '\0' ? dir : "/tmp", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    int fd = open(temporary_dir(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (fd < 0)
         fd = memfd_create("snapshot", MFD_CLOEXEC);
     return fd < 0 ? NULL : fdopen(fd, "w");
@@ -95,12 +101,35 @@ static bool store_export(struct loop *loop, struct store *store, const char *pat
     return fd >= 0;
 }
 
+/* Opens a temporary conversion of a file that has the previous format. */
+static enum store_err converted_open(struct store **ret_store, struct io *io, const char *path,
+                                     bool *ret_is_encrypted)
+{
+    const char *dir = access(temporary_dir(), W_OK) == 0 ? temporary_dir() : "/dev/shm";
+    char name[32];
+    int fd;
+    enum store_err err = store_convert_copy(io, path, dir, &fd, ret_is_encrypted);
+    if (err != STORE_OK)
+        return err;
+    snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
+    err = store_copy_open(ret_store, io, name, ret_is_encrypted);
+    close(fd);
+    return err;
+}
+
 static bool file_export(struct loop *loop, const char *path, int *ret_fd,
                         struct ctl_error *ret_error)
 {
     struct store *store;
     bool is_encrypted;
     enum store_err err = store_copy_open(&store, loop_io(loop), path, &is_encrypted);
+    if (err == STORE_E_OLDER) {
+        err = converted_open(&store, loop_io(loop), path, &is_encrypted);
+        if (err == STORE_E_IO || err == STORE_E_NOSPACE)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "cannot convert %s from the previous format in $TMPDIR: %s", path,
+                            store_strerror(err));
+    }
     if (is_encrypted)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "%s is encrypted, and does not contain its keys; use `snapshot save`, or "

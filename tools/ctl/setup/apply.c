@@ -15,6 +15,7 @@
 #include "base/escape.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/output.h"
+#include "tools/ctl/cluster/conversion.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/doctor/doctor.h"
 #include "tools/ctl/setup/rc1_directory.h"
@@ -225,9 +226,22 @@ static bool plan_confirm(struct apply *a)
            error_set(a->deployment.error, "%s", why.cause.message);
 }
 
+/* A restart may be a node's first start with this version. */
+static bool space_check(struct apply *a)
+{
+    bool restarts = false;
+    for (size_t i = 0; i < a->plan.count; i++)
+        restarts |= a->plan.steps[i].action == PLAN_RESTART;
+    return !restarts || str_list_has(a->gate.ignored, "conversion") ||
+           conversion_check_space(&a->ctl, slice_of_text(observe_standbys(a, true)),
+                                  a->deployment.error) ||
+           error_append(a->deployment.error,
+                        ". If the nodes keep their version, pass --ignore conversion");
+}
+
 static bool plan_carry_out(struct apply *a)
 {
-    if (!plan_confirm(a) || !steps_record(a, true))
+    if (!space_check(a) || !plan_confirm(a) || !steps_record(a, true))
         return false;
     gate_begin(a);
     for (size_t i = 0; i < a->plan.count; i++) {

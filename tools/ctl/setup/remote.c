@@ -13,6 +13,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/escape.h"
+#include "storage/convert/convert.h"
 #include "tools/ctl/setup/context.h"
 
 #define LOCK_FILE "/run/holdfast-apply.lock"
@@ -269,6 +270,14 @@ bool remote_data_read(struct remote *r, const char *dir, struct remote_data *ret
                        !str_list_has("empty,forming,admitted,joining", state);
     ret_data->is_encrypted = strstr(shown, "It is encrypted.") != NULL;
     return true;
+}
+
+const char *remote_conversion_read(struct remote *r, const char *dir, struct error *error)
+{
+    return path_run(r, dir,
+                    "stat -c '%s %y' \"$path/" LAYOUT_MEMBER_DIR "/" LAYOUT_STORE_DIR
+                    "/" STORE_CONVERT_FILE "\" 2>/dev/null || true",
+                    error);
 }
 
 bool remote_service_read(struct remote *r, enum plan_service *ret_service, bool *ret_has_failed,

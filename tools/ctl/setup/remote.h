@@ -56,6 +56,10 @@ struct remote_data {
 bool remote_data_read(struct remote *r, const char *dir, struct remote_data *ret_data,
                       struct error *error) MUST_USE;
 
+/* Returns a text that changes as long as the node is converting its store, and is otherwise empty.
+ */
+const char *remote_conversion_read(struct remote *r, const char *dir, struct error *error);
+
 /* *ret_has_failed, which may be NULL, says whether the last attempt to run has failed. */
 bool remote_service_read(struct remote *r, enum plan_service *ret_service, bool *ret_has_failed,
                          struct error *error) MUST_USE;

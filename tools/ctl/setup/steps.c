@@ -227,13 +227,37 @@ static bool is_ready(struct apply *a, const struct plan_machine *m)
     return state && observe_has_spare(state, m);
 }
 
-/* Fails early if the service fails on any of the machines. */
+/* Returns a text that changes as long as any of the nodes is converting its store. */
+static const char *conversions_read(struct apply *a, uint64_t machines)
+{
+    const struct description *d = &a->deployment.description;
+    const char *all = "";
+    EACH_MACHINE_IN (m, a, machines) {
+        struct error ignored; /* the next request to the machine reports it */
+        const char *dir = description_value(d, description_find(d, m->name), "data-dir");
+        dir = dir[0] != '\0' ? dir : DEPLOYMENT_DATA_DIR;
+        all = str_format("%s%s", all, remote_conversion_read(remote_of(a, m), dir, &ignored) ?: "");
+    }
+    return all;
+}
+
+/* Fails early if the service fails on any of the machines. The timeout starts again whenever a
+ * conversion makes progress. */
 static bool nodes_await(struct apply *a, uint64_t machines, condition_fn *holds,
                         const char *failure)
 {
     const struct plan_machine *first = &a->facts.machines[__builtin_ctzll(machines)];
     uint64_t end_ms = clock_now_ms() + a->timeout_ms;
+    const char *conversions = "";
     for (;; clock_sleep_ms(POLL_MS)) {
+        const char *now = conversions_read(a, machines);
+        if (!str_equal(now, conversions))
+            end_ms = clock_now_ms() + a->timeout_ms;
+        if (conversions[0] == '\0' && now[0] != '\0') {
+            puts("Waiting for the store to be converted to the new format.");
+            fflush(stdout);
+        }
+        conversions = now;
         EACH_MACHINE_IN (m, a, machines) {
             enum plan_service service;
             bool has_failed;

@@ -156,9 +156,9 @@ Test(store, golden_meta_row)
     cr_assert_eq(store_meta_put(raw_txn, raw_tree("meta"), &meta), STORE_OK);
     raw_commit();
     static const uint8_t golden[] = {
-        0x33, 0xd5, 0x4e, 0x29, 0xe4, 0xe5, 0x84, 0x57, /* sum */
+        0x35, 0x60, 0x1c, 0xaa, 0x68, 0x7e, 0xbd, 0x27, /* sum */
         9,    0,    0,    0,    0,    0,    0,    0,    /* revision */
-        0x08, 9,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
+        0x08, 10,   0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
         1,    0x52, 2,    'm',  'm',  0x60, 1,    0x68, 1, 0x72, 4, 0x08, 1, 0x10, 2, 0x72, 4, 0x08,
         2,    0x10, 4,    0x78, 6,    0x81, 1,    8,    0, 0,    0, 0,    0, 0,    0, 0x89, 1, 10,
         0,    0,    0,    0,    0,    0,    0,    0x91, 1, 11,   0, 0,    0, 0,    0, 0,    0,
@@ -189,7 +189,7 @@ Test(store, rejects_any_other_format)
     cr_assert_eq(row[16], 0x08);
     cr_assert_eq(row[17], STORE_FORMAT);
     for (int is_newer = 0; is_newer <= 1; is_newer++) {
-        row[17] = is_newer ? STORE_FORMAT + 1 : STORE_FORMAT - 1;
+        row[17] = is_newer ? STORE_FORMAT + 1 : STORE_FORMAT_CONVERTIBLE - 1;
         meta_row_checksum(row, size);
         meta_row_set(row, size);
         cr_assert_eq(store_rig_open(&rig), is_newer ? STORE_E_VERSION : STORE_E_OLDER);
