@@ -1,8 +1,7 @@
 #include "storage/convert/old_rev.h"
 
 #include "base/bytes.h"
-#include "storage/convert/old_record.h"
-#include "storage/tree/record_row.h"
+#include "storage/tree/rev_record.h"
 #include "storage/tree/row.h"
 
 constexpr size_t KEY_AT_SUB = 8;
@@ -63,6 +62,6 @@ enum store_err old_rev_read(struct old_scan *scan, struct buffer *joined, struct
     if (joined->size != size)
         return STORE_E_CORRUPT;
     const struct kv_revision mod = { (int64_t)get_be64(key), get_be32(key + KEY_AT_SUB) };
-    return old_record_decode(mdb_cursor_txn(scan->cursor), mod, buffer_slice(joined), arena,
-                             ret_record);
+    return rev_record_decode(mdb_cursor_txn(scan->cursor), mod, buffer_slice(joined),
+                             REV_WANT_STORED, arena, ret_record);
 }

@@ -29,10 +29,9 @@ static enum kv_err store_next(struct kv_changes *c, struct arena *arena,
     enum kv_err err = kv_view_values_open(c->view);
     if (err != KV_OK)
         return err;
-    MDB_cursor *rows = c->view->values;
-    err = kv_err_of_store(c->defers_values
-                              ? rev_tree_seek_key(rows, c->at, arena, ret_record, ret_found)
-                              : rev_tree_seek(rows, c->at, arena, ret_record, ret_found));
+    enum rev_wanted wanted = c->defers_values ? REV_WANT_KEY : REV_WANT_RECORD;
+    err = kv_err_of_store(
+        rev_cursor_seek(&c->view->values, c->at, wanted, arena, ret_record, ret_found));
     if (err != KV_OK)
         return err;
     if (*ret_found && ret_record->mod.main <= c->store_last) {

@@ -12,7 +12,7 @@
 
 enum {
     NODES_PER_STEP = 8,            /* memtable nodes, which need no decoding */
-    KEYS_PER_CHANGE = 8,           /* keys scanned in the time of reading one change from `rev` */
+    KEYS_PER_CHANGE = 2,           /* keys scanned in the time of reading one change from `rev` */
     BYTES_PER_STEP = 256,          /* of a change read from `rev` */
     COMPARED_BYTES_PER_STEP = 512, /* of a memtable key, compared with both ends of the range */
     CHANGES_ALWAYS_MAX = 64        /* always scan this many changes, however few the keys */
@@ -42,9 +42,9 @@ static enum store_err cursors_renew(struct kv_view *view)
 {
     enum store_err err;
     if (view->keys)
-        err = key_tree_cursor_renew(view->keys, view->txn, view->published, false);
+        err = key_index_cursor_renew(view->keys, view->txn, view->published, false);
     else
-        err = key_tree_cursor_open(view->txn, view->kv->trees.key, view->published, false,
+        err = key_index_cursor_open(view->txn, view->kv->trees.key, view->published, false,
                                    &view->keys);
     if (err != STORE_OK)
         return err;
@@ -138,13 +138,14 @@ static enum store_err published_subtract(struct counting *c, bool *ret_done)
     struct kv_revision at = { .main = c->revision + 1 };
     struct arena arena;
     arena_init(&arena, 2 * REV_TREE_RECORD_BYTES_MAX);
-    enum store_err err = STORE_OK;
+    struct rev_cursor changes = { 0 };
+    enum store_err err = rev_cursor_open(&changes, c->view->txn, c->view->kv->trees.rev);
     *ret_done = false;
     while (changes_left-- > 0 && err == STORE_OK && steps_spend(c, KEYS_PER_CHANGE)) {
         struct kv_record record;
         bool found;
         arena_reset(&arena);
-        err = rev_tree_next_key(c->view->txn, c->view->kv->trees.rev, at, &arena, &record, &found);
+        err = rev_cursor_seek(&changes, at, REV_WANT_KEY, &arena, &record, &found);
         if (err != STORE_OK)
             break;
         if (!found || record.mod.main > c->view->published) {
@@ -158,6 +159,7 @@ static enum store_err published_subtract(struct counting *c, bool *ret_done)
             c->count -= delta;
         at = (struct kv_revision){ .main = record.mod.main, .sub = record.mod.sub + 1 };
     }
+    rev_cursor_close(&changes);
     arena_done(&arena);
     return err;
 }

@@ -7,7 +7,7 @@
 #include "storage/memory/chunks.h"
 #include "storage/memory/memtable.h"
 #include "storage/store/access.h"
-#include "storage/tree/key.h"
+#include "storage/tree/rev.h"
 
 enum {
     /* Memory for one decrypted row. Rows must not accumulate, because clients control how many a
@@ -42,9 +42,9 @@ struct kv_view {
     MDB_txn *txn;                 /* lives as long as the pool; reset while idle */
     int64_t published;            /* tree records above this revision are invisible (I3) */
     int64_t published_index;      /* likewise for system table rows, as a log index */
-    struct key_tree_cursor *keys; /* reused by the next scan; NULL before the first */
+    struct key_index_cursor *keys; /* reused by the next scan; NULL before the first */
     MDB_cursor *counts;           /* reused cursor on the count tree */
-    MDB_cursor *values;           /* reused cursor on the rev tree; stays at the last value */
+    struct rev_cursor values;     /* reused cursor on the rev tree; stays at the last value */
     bool values_are_bound;        /* `values` is bound to the current transaction */
     bool is_scanning;
     struct arena decrypted; /* decrypted system table rows, until the view is closed */

@@ -81,11 +81,10 @@ static void views_close(struct kv *kv)
 {
     for (uint32_t i = 0; i < kv->views_max; i++) {
         struct kv_view *view = &kv->views[i];
-        key_tree_cursor_close(view->keys);
+        key_index_cursor_close(view->keys);
         if (view->counts)
             mdb_cursor_close(view->counts);
-        if (view->values)
-            mdb_cursor_close(view->values);
+        rev_cursor_close(&view->values);
         if (view->txn)
             mdb_txn_abort(view->txn);
         arena_done(&view->decrypted);

@@ -74,16 +74,16 @@ enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct
     int64_t newest = revision < view->published ? revision : view->published;
     enum store_err err;
     if (view->keys)
-        err = key_tree_cursor_renew(view->keys, view->txn, newest, every_version);
+        err = key_index_cursor_renew(view->keys, view->txn, newest, every_version);
     else
-        err = key_tree_cursor_open(view->txn, view->kv->trees.key, newest, every_version,
+        err = key_index_cursor_open(view->txn, view->kv->trees.key, newest, every_version,
                                    &view->keys);
     if (err != STORE_OK)
         return kv_err_of_store(err);
     if (!every_version)
-        key_tree_cursor_show_newer_keys(view->keys);
-    key_tree_cursor_end_at(view->keys, keys);
-    err = key_tree_cursor_seek(view->keys, keys->start, &m->row, &m->row_found);
+        key_index_cursor_show_newer_keys(view->keys);
+    key_index_cursor_end_at(view->keys, keys);
+    err = key_index_cursor_seek(view->keys, keys->start, &m->row, &m->row_found);
     if (err != STORE_OK)
         return kv_err_of_store(err);
     for (size_t i = 0; i < view->memtable_count; i++)
@@ -95,7 +95,7 @@ enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct
 
 uint64_t kv_merge_take_segments(struct kv_merge *m)
 {
-    uint64_t segments = m->segments + key_tree_cursor_take_layers(m->view->keys);
+    uint64_t segments = m->segments + key_index_cursor_take_layers(m->view->keys);
     m->segments = 0;
     return segments;
 }
@@ -116,7 +116,7 @@ static enum kv_err sources_advance(struct kv_merge *m)
     m->tree_only = memtables_are_exhausted(m);
     if (!(m->sources & (1U << count)))
         return KV_OK;
-    return kv_err_of_store(key_tree_cursor_next(m->view->keys, &m->row, &m->row_found));
+    return kv_err_of_store(key_index_cursor_next(m->view->keys, &m->row, &m->row_found));
 }
 
 /* The smallest record among the sources. `sources` has a bit for each source positioned at it, or
@@ -190,7 +190,7 @@ static enum kv_err row_next(struct kv_merge *m, struct kv_record *ret_record, bo
 {
     uint32_t row = 1U << m->view->memtable_count;
     if (m->sources & row) {
-        enum store_err err = key_tree_cursor_next(m->view->keys, &m->row, &m->row_found);
+        enum store_err err = key_index_cursor_next(m->view->keys, &m->row, &m->row_found);
         if (err != STORE_OK)
             return kv_err_of_store(err);
     }

@@ -30,7 +30,6 @@ struct pass {
     int64_t last_revision;  /* the newest revision of the rows so far */
     size_t table_key_bytes; /* size of table_key, the last row written; 0: none in this bucket */
     uint8_t table_key[TABLE_TREE_KEY_BYTES_MAX];
-    struct census census;
     bool ended;
 };
 
@@ -83,12 +82,10 @@ static enum snapshot_err marker_row_put(struct snapshot_export *e)
     return ok ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
-/* Fails if a damaged page has hidden rows from the pass. */
+/* Fails if a damaged page would hide table rows from the pass. */
 static enum snapshot_err keys_end(struct snapshot_export *e, MDB_txn *txn)
 {
-    enum store_err err = census_end(&e->pass.census);
-    if (err == STORE_OK)
-        err = census_of_tree(txn, e->store->trees.table);
+    enum store_err err = census_of_tree(txn, e->store->trees.table);
     return err == STORE_OK ? marker_row_put(e) : snapshot_err_of_store(err);
 }
 
@@ -100,15 +97,14 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
     enum snapshot_err err = snapshot_err_of_store(store_err_of_mdb(rc));
     if (err != SNAPSHOT_OK)
         return err;
-    MDB_dbi rev = e->store->trees.rev;
-    if (e->pass.last_revision == 0)
-        err = snapshot_err_of_store(census_begin(&e->pass.census, txn, rev, e->state.revision));
+    struct rev_cursor records = { 0 };
+    err = snapshot_err_of_store(rev_cursor_open(&records, txn, e->store->trees.rev));
     for (uint64_t bytes = 0; bytes < STEP_BYTES && err == SNAPSHOT_OK && !*ret_ended;) {
         struct kv_record record;
         bool found;
         arena_reset(&e->arena);
-        err =
-            snapshot_err_of_store(rev_tree_next(txn, rev, e->pass.at, &e->arena, &record, &found));
+        err = snapshot_err_of_store(
+            rev_cursor_seek(&records, e->pass.at, REV_WANT_RECORD, &e->arena, &record, &found));
         if (err != SNAPSHOT_OK)
             break;
         *ret_ended = !found || record.mod.main > e->state.revision;
@@ -116,15 +112,14 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
             err = keys_end(e, txn);
             break;
         }
-        err = snapshot_err_of_store(census_add(&e->pass.census, txn, rev, record.mod));
-        if (err == SNAPSHOT_OK)
-            err = record_put(e, &record);
+        err = record_put(e, &record);
         bytes += ROW_STEP_BYTES + record.key.size + record.value.size;
         e->pass.last_revision = record.mod.main;
         e->pass.at = (struct kv_revision){ .main = record.mod.main, .sub = record.mod.sub + 1 };
         if (bolt_writer_output(e->pass.writer).size >= SNAPSHOT_EXPORT_CHUNK_BYTES)
             break;
     }
+    rev_cursor_close(&records);
     store_reader_abort(txn);
     return err;
 }

@@ -12,7 +12,7 @@
 #include "storage/tree/table.h"
 
 enum {
-    ARENA_BYTES_MAX = 2 * (REV_TREE_RECORD_BYTES_MAX + SNAPSHOT_META_BYTES_MAX),
+    ARENA_BYTES_MAX = 3 * (REV_TREE_RECORD_BYTES_MAX + SNAPSHOT_META_BYTES_MAX),
     META_ARENA_BYTES_MAX = 2 * SNAPSHOT_META_BYTES_MAX,
 };
 
@@ -27,7 +27,6 @@ struct cursor {
     uint64_t rows_total;
     uint64_t bytes_total;
     uint64_t chain;
-    struct census census;
 };
 
 struct snapshot_source {
@@ -52,6 +51,7 @@ struct snapshot_source {
     /* Owned by the job while it runs. */
     struct cursor from;
     struct cursor to;
+    struct rev_cursor records;
     struct arena arena;       /* for one row */
     struct kv_record partial; /* arena row that continues in the next chunk; mod.main 0: none */
 };
@@ -196,8 +196,7 @@ static enum store_err table_row_find(struct snapshot_source *source, MDB_txn *tx
 
 /* Finds the record at the cursor. A long record started by the previous chunk is still in the
  * arena. */
-static enum store_err record_find(struct snapshot_source *source, MDB_txn *txn,
-                                  struct kv_record *ret_record, bool *ret_found)
+static enum store_err record_find(struct snapshot_source *source, struct kv_record *ret_record, bool *ret_found)
 {
     const struct cursor *at = &source->to;
     const struct kv_record *partial = &source->partial;
@@ -207,7 +206,7 @@ static enum store_err record_find(struct snapshot_source *source, MDB_txn *txn,
         return STORE_OK;
     }
     row_drop(source);
-    enum store_err err = rev_tree_next_stored(txn, source->store->trees.rev, at->mod,
+    enum store_err err = rev_cursor_seek(&source->records, at->mod, REV_WANT_STORED,
                                               &source->arena, ret_record, ret_found);
     if (err != STORE_OK)
         return err;
@@ -227,7 +226,7 @@ static enum store_err row_find(struct snapshot_source *source, MDB_txn *txn,
             return err;
         source->to.tables_ended = true;
     }
-    return record_find(source, txn, ret_record, ret_found);
+    return record_find(source, ret_record, ret_found);
 }
 
 /* Advances the cursor by `copied` bytes of this row. Returns true if the row is finished. */
@@ -244,16 +243,24 @@ static bool cursor_move(struct snapshot_source *source, const struct kv_record *
         at->table_key_bytes = (uint32_t)record->key.size;
     }
     size_t body_bytes = record->key.size + snapshot_row_value(record).size;
-    if (at->offset < SNAPSHOT_ROW_HEADER_BYTES + body_bytes) {
-        /* Only a record that spans several tree rows is copied into the arena. */
-        if (at->tables_ended && body_bytes > REV_TREE_CHUNK_BYTES)
-            source->partial = *record;
+    if (at->offset < SNAPSHOT_ROW_HEADER_BYTES + body_bytes)
         return false;
-    }
     at->mod.sub += at->tables_ended;
     at->offset = 0;
     at->rows_total++;
     return true;
+}
+
+/* Saves the next chunk from verifying the record again. The map is valid only until this one ends. */
+static enum store_err partial_keep(struct snapshot_source *source, struct kv_record record)
+{
+    if (!source->to.tables_ended || source->partial.mod.main != 0)
+        return STORE_OK;
+    if (!arena_copy(&source->arena, record.key, &record.key) ||
+        !arena_copy(&source->arena, record.value, &record.value))
+        return STORE_E_NOMEM;
+    source->partial = record;
+    return STORE_OK;
 }
 
 /* Fills the chunk's row bytes, starting at source->to and advancing it. A compressed value takes
@@ -272,18 +279,14 @@ static enum store_err rows_fill(struct snapshot_source *source, MDB_txn *txn, ui
             return err;
         *ret_last = !found;
         if (!found || space == 0)
-            return found ? STORE_OK : census_end(&at->census);
+            return STORE_OK;
         size_t copied = row_copy(&record, at->offset, to, space);
         to += copied;
         space -= copied;
         if (!cursor_move(source, &record, copied))
-            return STORE_OK;
+            return partial_keep(source, record);
         if (record.compressed.size > 0)
             space -= min_u64(space, record.value_bytes - record.compressed.size);
-        if (at->tables_ended)
-            err = census_add(&at->census, txn, source->store->trees.rev, record.mod);
-        if (err != STORE_OK)
-            return err;
     }
     return STORE_OK;
 }
@@ -302,8 +305,8 @@ static void filling_run(void *owner)
     const struct store *s = source->store;
     if (f->read->seq == 0)
         f->err = census_of_tree(f->txn, s->trees.table);
-    if (f->err == STORE_OK && f->read->seq == 0)
-        f->err = census_begin(&source->to.census, f->txn, s->trees.rev, source->state.revision);
+    if (f->err == STORE_OK)
+        f->err = rev_cursor_open(&source->records, f->txn, s->trees.rev);
     if (f->err == STORE_OK)
         f->err = rows_fill(source, f->txn, f->to, &f->read->last);
 }
@@ -318,6 +321,7 @@ static enum store_err chunk_fill(struct snapshot_source *source, struct snapshot
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     enum store_err err = store_fault_handler_try(filling_run, &f) ? f.err : STORE_E_CORRUPT;
+    rev_cursor_close(&source->records);
     store_reader_abort(f.txn);
     if (err != STORE_OK)
         return err;

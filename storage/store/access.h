@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "storage/store/store.h"
+#include "storage/tree/key_index.h"
 
 /* Like store_open, for a file with another name in the store's directory. */
 enum store_err store_open_file(struct store **ret_s, const struct store_options *options,
@@ -17,9 +18,8 @@ enum store_err store_open_file(struct store **ret_s, const struct store_options 
 struct store_handles {
     struct io *io;
     MDB_env *env;
-    const void *map; /* LMDB's map; NULL: unknown */
     MDB_dbi rev;
-    MDB_dbi key;
+    struct key_index key;
     MDB_dbi count;
     MDB_dbi table;
     struct hash_seed count_seed;

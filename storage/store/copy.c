@@ -51,7 +51,7 @@ static enum store_err trees_read(struct store *s, MDB_txn *txn)
     s->published = meta.state;
     err = store_err_of_mdb(mdb_dbi_open(txn, "log", 0, &s->trees.log));
     if (err == STORE_OK)
-        err = rev_tree_open(txn, &s->trees.rev);
+        err = rev_tree_open(txn, 0, &s->trees.rev);
     if (err == STORE_OK)
         err = table_tree_open(txn, 0, &s->trees.table);
     if (err == STORE_OK)

@@ -25,9 +25,9 @@
 #include "storage/tree/rev.h"
 
 static enum store_err old_keys_open(struct store_writer *w, int64_t revision,
-                                    struct key_tree_cursor **ret_cursor)
+                                    struct key_index_cursor **ret_cursor)
 {
-    return key_tree_cursor_open(w->txn, w->store->trees.key, revision, false, ret_cursor);
+    return key_index_cursor_open(w->txn, w->store->trees.key, revision, false, ret_cursor);
 }
 
 /* Counts a key that is created (delta 1) or deleted (-1). Its tombstone needs a row in both the
@@ -106,7 +106,7 @@ enum store_err store_counts_flush(struct store_writer *w, const struct store_cou
     enum store_err err = count_tree_dirty_bytes(w->txn, dbi, deltas->count, &bytes);
     if (err == STORE_OK)
         err = store_writer_reserve(w, bytes);
-    struct key_tree_cursor *before = NULL;
+    struct key_index_cursor *before = NULL;
     struct count_tree_writer counts = { .rows = NULL };
     if (err == STORE_OK)
         err = old_keys_open(w, deltas->from, &before);
@@ -115,7 +115,7 @@ enum store_err store_counts_flush(struct store_writer *w, const struct store_cou
     if (err == STORE_OK)
         err = deltas_write(w, &counts, deltas);
     enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
-    key_tree_cursor_close(before);
+    key_index_cursor_close(before);
     return err == STORE_OK ? ended : err;
 }
 
@@ -126,7 +126,7 @@ enum store_err store_counts_flush(struct store_writer *w, const struct store_cou
  * split one, so no cursor on the previous keys is needed. */
 struct deletion {
     struct store_writer *w;
-    MDB_cursor *revs;
+    struct rev_cursor revs;
     struct count_tree_writer counts;
     struct arena arenas[2]; /* for the previous key and the next */
     struct slice before;
@@ -154,7 +154,7 @@ static enum store_err deletion_run(struct deletion *d, int64_t revision)
         struct slice key;
         bool found;
         arena_reset(arena);
-        enum store_err err = rev_tree_seek(d->revs, at, arena, &record, &found);
+        enum store_err err = rev_cursor_seek(&d->revs, at, REV_WANT_RECORD, arena, &record, &found);
         if (err != STORE_OK || !found || record.mod.main != revision)
             return err;
         if (!record.tombstone)
@@ -175,7 +175,7 @@ enum store_err store_counts_flush_deletes(struct store_writer *w, int64_t revisi
     struct deletion d = { .w = w };
     enum store_err err = store_writer_reserve(w, w->store->dirty_bytes_max);
     if (err == STORE_OK)
-        err = store_err_of_mdb(mdb_cursor_open(w->txn, w->store->trees.rev, &d.revs));
+        err = rev_cursor_open(&d.revs, w->txn, w->store->trees.rev);
     if (err != STORE_OK)
         return err;
     for (size_t i = 0; i < 2; i++)
@@ -184,23 +184,23 @@ enum store_err store_counts_flush_deletes(struct store_writer *w, int64_t revisi
     enum store_err ended = count_tree_writer_end(&d.counts, err != STORE_OK);
     for (size_t i = 0; i < 2; i++)
         arena_done(&d.arenas[i]);
-    mdb_cursor_close(d.revs);
+    rev_cursor_close(&d.revs);
     return err == STORE_OK ? ended : err;
 }
 
 /* ---- rebuilding ---- */
 
-static enum store_err live_keys_count(struct key_tree_cursor *keys,
+static enum store_err live_keys_count(struct key_index_cursor *keys,
                                       struct count_tree_writer *counts)
 {
     struct kv_record record;
     bool found;
-    enum store_err err = key_tree_cursor_seek(keys, slice_of(NULL, 0), &record, &found);
+    enum store_err err = key_index_cursor_seek(keys, slice_of(NULL, 0), &record, &found);
     while (err == STORE_OK && found) {
         if (!record.tombstone)
             err = count_tree_change(counts, record.key, 1);
         if (err == STORE_OK)
-            err = key_tree_cursor_next(keys, &record, &found);
+            err = key_index_cursor_next(keys, &record, &found);
     }
     return err;
 }
@@ -208,7 +208,7 @@ static enum store_err live_keys_count(struct key_tree_cursor *keys,
 enum store_err store_counts_rebuild(struct store *s)
 {
     struct store_writer w;
-    struct key_tree_cursor *keys = NULL;
+    struct key_index_cursor *keys = NULL;
     struct count_tree_writer counts = { .rows = NULL };
     enum store_err err = store_writer_begin(&w, s);
     if (err == STORE_OK)
@@ -220,7 +220,7 @@ enum store_err store_counts_rebuild(struct store *s)
     if (err == STORE_OK)
         err = live_keys_count(keys, &counts);
     enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
-    key_tree_cursor_close(keys);
+    key_index_cursor_close(keys);
     if (err == STORE_OK)
         err = ended == STORE_OK ? store_writer_commit(&w) : ended;
     store_writer_abort(&w);
@@ -236,7 +236,7 @@ enum store_err store_counts_load(struct store_writer *w, struct slice key_before
     enum { BYTES_PER_KEY = 32 };
     struct count_tree_writer counts = { .rows = NULL };
     enum store_err err =
-        store_writer_reserve(w, COUNT_TREE_LEVELS * w->store->page_bytes + count * BYTES_PER_KEY);
+        store_writer_reserve(w, COUNT_TREE_LEVELS * STORE_PAGE_BYTES + count * BYTES_PER_KEY);
     if (err == STORE_OK)
         err = count_tree_writer_begin(&counts, w->txn, w->store->trees.count, w->store->count_seed,
                                       NULL);

@@ -7,91 +7,9 @@
 #include "storage/store/fault_handler.h"
 #include "storage/store/reclaim.h"
 #include "storage/store/write.h"
-#include "storage/tree/key.h"
-#include "storage/tree/rev.h"
 
 /* A busy store cycles through this much without any compaction, as flushes replace its pages. */
 enum { SPARSE_BYTES_MIN = 32 << 20 };
-
-/* Returns the run that a change belongs to. A run covers KEY_TREE_RUN_MAX consecutive revisions. An
- * unpublished change gets its own run, because it is written again after a crash and runs must not
- * overlap. */
-static int64_t run_of(int64_t revision, int64_t published)
-{
-    return revision <= published ? revision / KEY_TREE_RUN_MAX : INT64_MAX;
-}
-
-/* Collects the changes of one key in one run, starting at `node`. Returns the node after them. */
-static const struct memtable_node *run_gather(const struct memtable_node *node, int64_t published,
-                                              struct store_count_deltas *deltas,
-                                              struct kv_record *ret_records, size_t *ret_count)
-{
-    struct slice key = memtable_key(node);
-    int64_t run = run_of(memtable_revision(node), published);
-    size_t count = 0;
-    do {
-        ret_records[count++] = memtable_record(node);
-        store_count_deltas_add(deltas, node);
-        node = memtable_next(node);
-    } while (node != NULL && run_of(memtable_revision(node), published) == run &&
-             slice_equal(memtable_key(node), key));
-    *ret_count = count;
-    return node;
-}
-
-/* Writes in key order, so that neighbors share a page. `revision` is about to be published. */
-static enum store_err keys_write(struct store_writer *w, const struct memtable *memtable,
-                                 int64_t revision, struct store_count_deltas *deltas)
-{
-    const struct memtable_node *node = memtable_seek(memtable, slice_of(NULL, 0), INT64_MAX);
-    while (node != NULL) {
-        struct kv_record records[KEY_TREE_RUN_MAX];
-        size_t count;
-        node = run_gather(node, revision, deltas, records, &count);
-        enum store_err err = store_writer_put_keys(w, records, count);
-        if (err != STORE_OK)
-            return err;
-        for (size_t i = 0; i < count; i++)
-            store_pace_work(&w->store->pace, w->store->io, STORE_PACE_KEY);
-    }
-    return STORE_OK;
-}
-
-enum store_err store_keys_load(struct store_writer *w, const struct kv_record *records,
-                               size_t count)
-{
-    enum store_err err = STORE_OK;
-    for (size_t first = 0, end = 0; first < count && err == STORE_OK; first = end) {
-        int64_t run = run_of(records[first].mod.main, INT64_MAX);
-        do
-            end++;
-        while (end < count && run_of(records[end].mod.main, INT64_MAX) == run &&
-               slice_equal(records[end].key, records[first].key));
-        err = store_writer_put_keys(w, &records[first], end - first);
-    }
-    return err;
-}
-
-static uint64_t rev_dirty_bytes(const struct store *s, size_t blob_bytes)
-{
-    return blob_bytes / REV_TREE_CHUNK_BYTES * store_row_dirty_bytes(s, REV_TREE_CHUNK_BYTES) +
-           store_row_dirty_bytes(s, blob_bytes % REV_TREE_CHUNK_BYTES);
-}
-
-/* The compressed size is known only afterwards, so the excess of the reservation is returned. */
-enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record)
-{
-    const struct store *s = w->store;
-    size_t blob_bytes = REV_TREE_HEADER_BYTES_MAX + record->key.size + record->value_bytes +
-                        (s->cipher != NULL ? REV_TREE_ENCRYPTED_BYTES : 0);
-    uint64_t reserved = rev_dirty_bytes(s, blob_bytes);
-    enum store_err err = store_writer_reserve(w, reserved);
-    if (err == STORE_OK)
-        err = rev_tree_put(w->txn, s->trees.rev, record, &blob_bytes);
-    if (err == STORE_OK)
-        w->dirty_bytes = w->dirty_bytes - reserved + rev_dirty_bytes(s, blob_bytes);
-    return err;
-}
 
 /* Writes the records in insertion order, which is revision order, so that rows are appended. */
 static enum store_err revs_write(struct store_writer *w, const struct memtable *memtable)
@@ -106,14 +24,14 @@ static enum store_err revs_write(struct store_writer *w, const struct memtable *
             return err;
         store_pace_work(&w->store->pace, w->store->io, STORE_PACE_REV);
     }
-    return STORE_OK;
+    return store_revs_end(w);
 }
 
 /* `next` is about to be published. */
 static enum store_err memtable_write(struct store_writer *w, const struct memtable *memtable,
                                      struct store_visible next, struct store_count_deltas *deltas)
 {
-    enum store_err err = keys_write(w, memtable, next.revision, deltas);
+    enum store_err err = store_keys_flush(w, memtable, next.revision, deltas);
     if (err == STORE_OK)
         err = revs_write(w, memtable);
     return err == STORE_OK ? store_tables_write(w, memtable, next.index) : err;
@@ -182,18 +100,22 @@ static uint64_t tables_clean_max(const struct store_flush *flush)
     return row_count(flush->memtable) + (more < INT64_MAX ? more : INT64_MAX);
 }
 
-/* Repacking waits for compaction, which would make the same leaves sparse again. */
+/* Waits for compaction, which would make the same blocks and leaves sparse again. */
 static enum store_err cleanup(struct store_writer *w, struct store_flush *flush)
 {
     struct store *s = w->store;
-    if (flush->reclaim && !s->is_reclaiming)
+    if (flush->reclaim && !s->is_reclaiming) {
+        store_collect_begin(s, flush->is_automatic ? STORE_COLLECT_THOROUGH : STORE_COLLECT_PURGE);
         store_repack_all(s);
+    }
     s->is_reclaiming = flush->reclaim_pending = flush->reclaim;
     if (flush->compaction_pending)
         return STORE_OK;
     w->cleanup_end_us = s->io->ops->now_us(s->io) + STORE_CLEANUP_US;
-    enum store_err err = store_repack(w, flush->compact_rows_max);
-    if (err != STORE_OK || !flush->reclaim || s->repack.rows_owed > 0)
+    enum store_err err = store_collect(w, flush->compact_rows_max);
+    if (err == STORE_OK && !s->collect.is_pending)
+        err = store_repack(w, flush->compact_rows_max);
+    if (err != STORE_OK || !flush->reclaim || s->collect.is_pending || s->repack.rows_owed > 0)
         return err;
     flush->reclaim_pending = false;
     err = store_reclaim(w, flush);
@@ -288,13 +210,16 @@ static bool membership_copy(struct store *s)
     return true;
 }
 
-/* Free pages are worth keeping if the writes between two compactions will reuse them. */
+/* Free pages are worth keeping if the writes between two compactions will reuse them, unless
+ * the disk needs them. */
 static void cleanup_schedule(struct store *s, const struct store_flush *flush)
 {
     uint64_t free_bytes = s->usage.file_bytes - s->usage.in_use_bytes;
-    s->has_cleanup = s->repack.rows_owed > 0 || s->is_reclaiming;
+    s->has_cleanup = s->collect.is_pending || s->repack.rows_owed > 0 || s->is_reclaiming;
     if (flush->reclaim || free_bytes <= s->usage.in_use_bytes / 8 + SPARSE_BYTES_MIN)
         s->reclaim_us = 0;
+    else if (flush->lacks_disk_space)
+        s->reclaim_us = s->began_us;
     else if (s->reclaim_us == 0)
         s->reclaim_us = s->began_us + STORE_SPARSE_US;
 }
@@ -382,6 +307,7 @@ void store_flush_begin(struct store *s, struct store_flush *flush)
     flush->store = s;
     flush->err = STORE_OK;
     flush->compaction_pending = false;
+    flush->is_automatic = !flush->reclaim;
     flush->reclaim |= !s->is_append_only && (s->is_reclaiming || reclaim_is_due(s));
     flush->reclaim_pending = false;
     flush->reclaim_errno = 0;

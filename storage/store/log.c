@@ -98,7 +98,7 @@ static enum store_err entry_write(struct store_writer *w, const struct raft_entr
         size_t left = bytes.size - offset;
         size_t size = left < CHUNK_BYTES ? left : CHUNK_BYTES;
         row_key_put(key, entry->pos.index, chunk++);
-        enum store_err err = store_writer_reserve(w, store_row_dirty_bytes(w->store, size));
+        enum store_err err = store_writer_reserve(w, store_row_dirty_bytes(size));
         uint8_t *to_row;
         if (err == STORE_OK)
             err = store_row_append(w->txn, w->store->trees.log, NULL, slice_of(key, sizeof key),
@@ -123,7 +123,7 @@ enum store_err store_log_append(struct store_writer *w, const struct raft_entry 
 
 /* Removes up to TRIM_ROWS rows below keep_index from the start of the log. *ret_bytes is the amount
  * dirtied, or 0 if there were no such rows. */
-static int first_rows_remove(const struct store *s, MDB_cursor *cursor, uint64_t keep_index,
+static int first_rows_remove(MDB_cursor *cursor, uint64_t keep_index,
                              uint64_t *ret_bytes)
 {
     MDB_val k;
@@ -139,7 +139,7 @@ static int first_rows_remove(const struct store *s, MDB_cursor *cursor, uint64_t
             return MDB_CORRUPTED;
         if (get_be64(k.mv_data) >= keep_index)
             break;
-        *ret_bytes += store_row_dirty_bytes(s, v.mv_size);
+        *ret_bytes += store_row_dirty_bytes(v.mv_size);
         rc = mdb_cursor_del(cursor, 0);
         if (rc != MDB_SUCCESS)
             return rc;
@@ -162,7 +162,7 @@ enum store_err store_log_trim(struct store_writer *w, uint64_t keep_index)
         int rc = mdb_cursor_open(w->txn, w->store->trees.log, &cursor);
         if (rc != MDB_SUCCESS)
             return store_err_of_mdb(rc);
-        rc = first_rows_remove(w->store, cursor, keep_index, &bytes);
+        rc = first_rows_remove(cursor, keep_index, &bytes);
         mdb_cursor_close(cursor);
         enum store_err err = store_err_of_mdb(rc);
         if (err == STORE_OK)

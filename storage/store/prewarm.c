@@ -32,7 +32,6 @@ static void free_read_run(void *owner)
 void store_prewarm_begin(struct store_prewarm *pass, struct store *store)
 {
     struct free_read read = { .pages = &pass->free };
-    pass->page_bytes = (int64_t)store->page_bytes;
     if (!free_pages_are_readable() ||
         mdb_txn_begin(store->env, NULL, MDB_RDONLY, &read.txn) != MDB_SUCCESS)
         return;
@@ -49,7 +48,7 @@ void store_prewarm_done(struct store_prewarm *pass)
 static bool is_free(const struct store_prewarm *pass, int64_t offset)
 {
     return pass->free.page_count > 0 &&
-           free_pages_has(&pass->free, (uint64_t)(offset / pass->page_bytes));
+           free_pages_has(&pass->free, (uint64_t)(offset / STORE_PAGE_BYTES));
 }
 
 /* Free pages between others are read along with them, which costs less than another request. */
@@ -58,7 +57,7 @@ static uint64_t request_bytes(const struct store_prewarm *pass)
     int64_t end = pass->offset + (int64_t)min_u64((uint64_t)(pass->data_end - pass->offset),
                                                   READAHEAD_REQUEST_BYTES);
     while (end > pass->offset && is_free(pass, end - 1))
-        end -= (int64_t)min_u64((uint64_t)pass->page_bytes, (uint64_t)(end - pass->offset));
+        end -= (int64_t)min_u64(STORE_PAGE_BYTES, (uint64_t)(end - pass->offset));
     return (uint64_t)(end - pass->offset);
 }
 
@@ -66,7 +65,7 @@ static uint64_t request_bytes(const struct store_prewarm *pass)
 static int data_find(struct store_prewarm *pass, int fd)
 {
     while (is_free(pass, pass->offset))
-        pass->offset += pass->page_bytes - pass->offset % pass->page_bytes;
+        pass->offset += STORE_PAGE_BYTES - pass->offset % STORE_PAGE_BYTES;
     if (pass->offset >= pass->data_end) {
         pass->offset = lseek(fd, pass->offset, SEEK_DATA);
         pass->data_end = pass->offset < 0 ? -1 : lseek(fd, pass->offset, SEEK_HOLE);

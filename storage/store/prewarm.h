@@ -22,7 +22,6 @@ struct store_prewarm {
     bool is_complete;
     /* Internal. */
     struct free_pages free; /* any that are reused later are in the cache, having been written */
-    int64_t page_bytes;
     int64_t offset;
     int64_t data_end; /* the next hole */
     int64_t file_end; /* at the first step; what is written later is in the cache already */

@@ -1,9 +1,8 @@
-/* Repacking is an endless pass over the trees, which rewrites the ranges whose leaves are sparse
+/* Repacking is an endless pass over the trees of small rows, which rewrites the ranges whose leaves are sparse
  * (tree/pack.h). It advances only by the rows that it is owed. Each row that is removed adds a few
  * to that debt, so a pass completes before more than a small share of the rows has gone, and a
  * store without deletions is never scanned. The position lives only in memory. */
 #include "storage/store/write.h"
-#include "storage/tree/rev.h"
 
 enum {
     ROWS_PER_REMOVAL = 8,
@@ -13,54 +12,19 @@ enum {
     COST_WRITE = 16,
 };
 
-/* A range is rewritten if that frees the given percentage of its pages. Rows are inserted all over
- * most trees, which would split full leaves again, so the background pass leaves them more slack.
- */
-struct tree {
-    MDB_dbi dbi;
-    uint64_t gain_percent;
-};
+/* A range is rewritten if that frees this percentage of its pages. Rows are inserted all over the
+ * trees, which would split full leaves again, so the background pass leaves them more slack. */
+enum { TREE_COUNT = 3, THOROUGH_GAIN_PERCENT = 10, GAIN_PERCENT = 40 };
 
-enum { TREE_COUNT = 4, GAIN_PERCENT = 10, SCATTERED_GAIN_PERCENT = 40 };
-
-static struct tree tree_at(const struct store *s, uint32_t position)
+static MDB_dbi tree_at(const struct store *s, uint32_t position)
 {
-    const MDB_dbi trees[TREE_COUNT] = { s->trees.rev, s->trees.key, s->trees.table,
-                                        s->trees.count };
-    bool is_thorough = trees[position] == s->trees.rev || s->repack.is_thorough;
-    return (struct tree){ trees[position], is_thorough ? GAIN_PERCENT : SCATTERED_GAIN_PERCENT };
+    const MDB_dbi trees[TREE_COUNT] = { s->trees.key.delta, s->trees.table, s->trees.count };
+    return trees[position];
 }
 
 void store_repack_on_removed(struct store *s, uint64_t row_count)
 {
     s->repack.rows_owed += row_count * ROWS_PER_REMOVAL;
-}
-
-/* With a removal for every page that is left, most leaves are dirty already. Packing them now
- * spares the pass a second write, and frees whole runs of pages, which later transactions fill with
- * few disk operations. Overflow pages are not dirty, so ranges of those are left alone. */
-enum store_err store_repack_between(struct store_writer *w, const struct kv_revision *removed,
-                                    size_t count)
-{
-    struct store *s = w->store;
-    struct pack_key from;
-    struct pack_key until;
-    struct pack_range range;
-    MDB_cursor *cursor;
-    rev_tree_row_key(removed[0], &from);
-    rev_tree_row_key(removed[count - 1], &until);
-    int rc = mdb_cursor_open(w->txn, s->trees.rev, &cursor);
-    if (rc != MDB_SUCCESS)
-        return store_err_of_mdb(rc);
-    enum store_err err = pack_measure(cursor, NULL, s->page_bytes, &from, &until, count, &range);
-    bool packs = err == STORE_OK && range.packed_pages > 1 && range.packed_pages < count &&
-                 range.row_count >= 2 * range.packed_pages;
-    if (packs)
-        err = pack_rewrite(cursor, w->txn, s->page_bytes, &range);
-    mdb_cursor_close(cursor);
-    return err == STORE_OK && packs
-               ? store_writer_reserve(w, range.packed_pages * s->page_bytes / 2)
-               : err;
 }
 
 void store_repack_all(struct store *s)
@@ -73,7 +37,7 @@ static enum store_err debt_limit(struct store *s, MDB_txn *reader)
     uint64_t row_count = 0;
     for (uint32_t i = 0; i < TREE_COUNT; i++) {
         MDB_stat stat;
-        int rc = mdb_stat(reader, tree_at(s, i).dbi, &stat);
+        int rc = mdb_stat(reader, tree_at(s, i), &stat);
         if (rc != MDB_SUCCESS)
             return store_err_of_mdb(rc);
         row_count += stat.ms_entries;
@@ -88,8 +52,8 @@ static enum store_err range_rewrite(struct store_writer *w, MDB_cursor *cursor,
 {
     enum store_err err = w->txn != NULL ? STORE_OK : store_writer_renew(w);
     if (err == STORE_OK)
-        err = store_writer_reserve(w, range->packed_pages * store_leaf_dirty_bytes(w->store));
-    return err == STORE_OK ? pack_rewrite(cursor, w->txn, w->store->page_bytes, range) : err;
+        err = store_writer_reserve(w, range->packed_pages * STORE_LEAF_DIRTY_BYTES);
+    return err == STORE_OK ? pack_rewrite(cursor, w->txn, range) : err;
 }
 
 /* Handles the next range, and adds what that took to *cost. */
@@ -97,19 +61,19 @@ static enum store_err step(struct store_writer *w, MDB_txn *reader, uint64_t *co
 {
     struct store *s = w->store;
     struct store_repack *r = &s->repack;
-    struct tree tree = tree_at(s, r->tree);
-    uint64_t pages_max = s->dirty_bytes_max / s->page_bytes / 2;
+    uint64_t gain_percent = r->is_thorough ? THOROUGH_GAIN_PERCENT : GAIN_PERCENT;
+    uint64_t pages_max = s->dirty_bytes_max / STORE_PAGE_BYTES / 2;
     struct pack_range range;
     MDB_cursor *cursor;
-    int rc = mdb_cursor_open(reader, tree.dbi, &cursor);
+    int rc = mdb_cursor_open(reader, tree_at(s, r->tree), &cursor);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     enum store_err err =
-        pack_measure(cursor, s->map, s->page_bytes, &r->next, NULL,
+        pack_measure(cursor, s->map, &r->next,
                      pages_max < RANGE_PAGES_MAX ? pages_max : RANGE_PAGES_MAX, &range);
     /* The range's first and last leaves are shared, so one page is no gain. */
     if (err == STORE_OK &&
-        100 * (range.packed_pages + 1) < (100 - tree.gain_percent) * range.pages) {
+        100 * (range.packed_pages + 1) < (100 - gain_percent) * range.pages) {
         err = range_rewrite(w, cursor, &range);
         *cost += COST_WRITE * range.packed_pages;
     }

@@ -7,6 +7,7 @@
 #include "storage/store/write.h"
 #include "storage/tree/census.h"
 #include "storage/tree/count.h"
+#include "storage/tree/key_block.h"
 #include "storage/tree/rev.h"
 #include "storage/tree/table.h"
 
@@ -25,7 +26,9 @@ struct step {
     struct store_state state; /* as published in `txn` */
     struct arena arena;       /* holds one row at a time */
     MDB_cursor *cursor;       /* on the phase's tree */
-    struct key_tree_cursor *keys;
+    struct rev_cursor records;
+    struct rev_cursor versions; /* looks up single records */
+    struct key_index_cursor *keys;
     enum store_err err;
 };
 
@@ -67,9 +70,9 @@ static enum store_err phase_end(struct store_scrub *scrub)
 /* Checks that the rev tree has the key's version, unless compaction may have removed it. */
 static enum store_err version_check(struct step *t, const struct kv_record *version)
 {
-    struct slice row;
+    struct rev_piece piece;
     bool may_be_gone = version->tombstone && version->mod.main <= t->state.compact_revision;
-    return may_be_gone ? STORE_OK : rev_tree_find(t->cursor, version->mod, &row);
+    return may_be_gone ? STORE_OK : rev_cursor_find(&t->versions, version->mod, &piece);
 }
 
 /* Each record vouches for the version before it, and keys_verify for the newest, so that a gap
@@ -78,7 +81,7 @@ static enum store_err predecessor_check(struct step *t, const struct kv_record *
 {
     struct kv_record before;
     bool found;
-    enum store_err err = key_tree_get(t->txn, t->store->trees.key, record->key,
+    enum store_err err = key_index_get(t->txn, t->store->trees.key, record->key,
                                       record->mod.main - 1, &before, &found);
     return err == STORE_OK && found ? version_check(t, &before) : err;
 }
@@ -89,7 +92,7 @@ static enum store_err key_row_check(struct step *t, const struct kv_record *reco
     struct kv_record row;
     bool found;
     enum store_err err =
-        key_tree_get(t->txn, t->store->trees.key, record->key, record->mod.main, &row, &found);
+        key_index_get(t->txn, t->store->trees.key, record->key, record->mod.main, &row, &found);
     if (err != STORE_OK || record->mod.main <= t->state.compact_revision)
         return err;
     bool agrees = found && row.mod.main == record->mod.main &&
@@ -102,11 +105,13 @@ static enum store_err records_verify(struct step *t)
     struct store_scrub *scrub = t->scrub;
     if (scrub->end_revision == 0 || scrub->end_revision > t->state.revision)
         scrub->end_revision = t->state.revision;
-    enum store_err err = store_err_of_mdb(mdb_cursor_open(t->txn, t->store->trees.rev, &t->cursor));
+    enum store_err err = rev_cursor_open(&t->records, t->txn, t->store->trees.rev);
+    if (err == STORE_OK)
+        err = rev_cursor_open(&t->versions, t->txn, t->store->trees.rev);
     while (err == STORE_OK && row_begin(t)) {
         struct kv_record record;
         bool found;
-        err = rev_tree_seek(t->cursor, scrub->record, &t->arena, &record, &found);
+        err = rev_cursor_seek(&t->records, scrub->record, REV_WANT_RECORD, &t->arena, &record, &found);
         if (err == STORE_OK && (!found || record.mod.main > scrub->end_revision))
             return phase_end(scrub);
         if (err == STORE_OK)
@@ -129,7 +134,7 @@ static enum store_err count_before(struct step *t, MDB_cursor *rows, struct slic
     struct count_tree_reader reader = { .rows = rows, .keys = t->keys, .steps_left = UINT64_MAX };
     bool is_known;
     *ret_count = 0;
-    enum store_err err = key_tree_cursor_renew(t->keys, t->txn, t->state.revision, false);
+    enum store_err err = key_index_cursor_renew(t->keys, t->txn, t->state.revision, false);
     return err != STORE_OK || key_interval_is_empty(&keys)
                ? err
                : count_tree_count(&reader, &keys, ret_count, &is_known);
@@ -158,17 +163,17 @@ static enum store_err keys_verify(struct step *t)
     struct slice next = { 0 };
     uint64_t count = 0;
     bool found = false;
-    enum store_err err = store_err_of_mdb(mdb_cursor_open(t->txn, t->store->trees.rev, &t->cursor));
+    enum store_err err = rev_cursor_open(&t->versions, t->txn, t->store->trees.rev);
     if (err == STORE_OK)
-        err = key_tree_cursor_open(t->txn, t->store->trees.key, t->state.revision, false, &t->keys);
+        err = key_index_cursor_open(t->txn, t->store->trees.key, t->state.revision, false, &t->keys);
     if (err == STORE_OK)
-        err = key_tree_cursor_seek(t->keys, position(t->scrub), &record, &found);
+        err = key_index_cursor_seek(t->keys, position(t->scrub), &record, &found);
     while (err == STORE_OK && found && row_begin(t)) {
         count += !record.tombstone;
         t->scrub->bytes += record.key.size;
         err = version_check(t, &record);
         if (err == STORE_OK)
-            err = key_tree_cursor_next(t->keys, &record, &found);
+            err = key_index_cursor_next(t->keys, &record, &found);
     }
     if (err == STORE_OK && found && !arena_copy(&t->arena, record.key, &next))
         err = STORE_E_NOMEM;
@@ -232,6 +237,32 @@ static enum store_err log_verify(struct step *t)
 
 /* ---- the structure of the trees ---- */
 
+/* Includes the dead rows, which the other phases pass over, but a search may have to verify. */
+static enum store_err blocks_verify(struct step *t)
+{
+    struct store_scrub *scrub = t->scrub;
+    bool is_rev = scrub->phase == STORE_SCRUB_RECORD_BLOCKS;
+    MDB_dbi dbi = is_rev ? t->store->trees.rev : t->store->trees.key.blocks;
+    struct block_range range;
+    uint64_t live_bytes;
+    enum store_err err = block_tree_live_bytes(t->txn, dbi, &live_bytes);
+    if (err == STORE_OK)
+        err = store_err_of_mdb(mdb_cursor_open(t->txn, dbi, &t->cursor));
+    if (err == STORE_OK)
+        err = block_tree_find(t->cursor, position(scrub), &range);
+    while (err == STORE_OK) {
+        if (!row_begin(t))
+            return position_set(scrub, range.last);
+        scrub->bytes += is_rev ? range.block.size / 16 : range.block.size; /* what is read */
+        err = is_rev ? rev_tree_verify(&range) : key_block_verify(&range);
+        if (err == STORE_OK && block_range_is_last(&range))
+            return phase_end(scrub);
+        if (err == STORE_OK)
+            err = block_tree_next(t->cursor, range.last, &range);
+    }
+    return err;
+}
+
 /* A search from the root verifies the branch pages on its way. */
 static enum store_err search_check(struct step *t, MDB_dbi dbi, MDB_val key, const MDB_val *row)
 {
@@ -260,7 +291,8 @@ static enum store_err trees_verify(struct step *t)
         store_row_verify_fn *verify; /* NULL: an earlier phase has read the rows */
     } trees[] = { { s->trees.rev, NULL },
                   { s->trees.log, NULL },
-                  { s->trees.key, key_tree_verify },
+                  { s->trees.key.blocks, NULL },
+                  { s->trees.key.delta, key_tree_verify },
                   { s->trees.count, count_tree_verify },
                   { s->trees.table, table_tree_verify } };
     struct store_scrub *scrub = t->scrub;
@@ -302,6 +334,8 @@ static const struct {
     [STORE_SCRUB_KEYS] = { keys_verify, "the index of the keys" },
     [STORE_SCRUB_TABLES] = { tables_verify, "the tables of leases, users and alarms" },
     [STORE_SCRUB_LOG] = { log_verify, "the Raft log" },
+    [STORE_SCRUB_RECORD_BLOCKS] = { blocks_verify, "the blocks of the history" },
+    [STORE_SCRUB_KEY_BLOCKS] = { blocks_verify, "the blocks of the index" },
     [STORE_SCRUB_TREES] = { trees_verify, "the structure of the trees" },
 };
 
@@ -340,7 +374,9 @@ enum store_err store_scrub_step(struct store *s, struct store_scrub *scrub, uint
         atomic_store(&s->is_damaged, true);
         t.err = STORE_E_CORRUPT;
     }
-    key_tree_cursor_close(t.keys);
+    key_index_cursor_close(t.keys);
+    rev_cursor_close(&t.records);
+    rev_cursor_close(&t.versions);
     if (t.cursor != NULL)
         mdb_cursor_close(t.cursor);
     store_reader_abort(t.txn);

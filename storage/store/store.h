@@ -4,11 +4,12 @@
  * Trees (named databases; storage/tree has the row formats):
  *   meta  one row, holdfastpb.StoreMeta with a checksum
  *   log   index -> canonical entry (proto/entry.h)
- *   rev   (revision, sub, chunk) -> the whole record, long values in chunks; append-only
- *   key   (user key, revision descending) -> the record without its value
+ *   rev   (revision, sub) -> the whole record, in blocks
+ *   index (user key, revision descending) -> the record without its value, in blocks
+ *   key   the same rows until they move to a block; with `index`, this forms the key index
  *   count (level, boundary) -> number of live keys up to the next boundary (storage/tree/count.h)
  *   part  (row key, log index descending) -> a system table row, e.g. a lease (tree/table.h)
- * The meta row defines what is published. Rows of rev and key above its revision, and rows of log
+ * The meta row defines what is published. Records and keys above its revision, and rows of log
  * and part above its applied index, are left over from an interrupted flush. Readers do not see
  * them, and rewriting them is idempotent (I3). The counts always match the published revision.
  *
@@ -46,7 +47,7 @@ struct store_options {
     struct io *io;            /* borrowed */
     const char *path;         /* a directory, created if missing */
     uint64_t map_bytes;       /* address space; reduced to store_map_bytes_max */
-    uint64_t dirty_bytes_max; /* per write transaction, [64 KiB, 256 MiB]; at least 16 pages */
+    uint64_t dirty_bytes_max; /* per write transaction, [64 KiB, 256 MiB]; see STORE_DIRTY_BLOCKS */
     uint32_t readers_max;
     uint64_t cluster_id;
     /* Keys that encrypt entries and records, copied; NULL: no encryption. This is fixed when the
@@ -108,14 +109,14 @@ struct store_flush {
     bool ends_spill;
     uint64_t log_keep_index; /* entries from this index on are kept */
     uint64_t compact_rows_max;
-    int64_t deferred_revisions; /* compaction stops this far short of state.compact_revision */
-    uint64_t sweep_bytes_max;   /* memory for compaction; 0: 16 MiB */
+    uint64_t sweep_bytes_max; /* memory for compaction; 0: 16 MiB */
     /* The flush compacts beyond compact_rows_max rather than raise store_compaction_debt above
      * this. */
     uint64_t debt_max;
-    /* Afterwards, repack all trees and return the free pages to the filesystem. The store sets this
-     * itself until that is complete, and after STORE_SPARSE_US. */
+    /* Afterwards, drop all dead rows, repack the trees and return the free pages to the filesystem.
+     * The store sets this itself until that is complete, and after STORE_SPARSE_US. */
     bool reclaim;
+    bool lacks_disk_space; /* dead rows and free pages are then not left for later */
     enum io_pool pool;                       /* determines its priority on a busy machine */
     void (*done)(struct store_flush *flush); /* called on the loop */
     void *owner;
@@ -126,6 +127,7 @@ struct store_flush {
     int reclaim_errno;       /* if nonzero, why nothing more can be reclaimed */
     uint64_t took_us;
     /* Internal. */
+    bool is_automatic; /* only the store has set `reclaim` */
     struct store *store;
     struct io_job job;
 };
@@ -165,7 +167,7 @@ bool store_is_append_only(const struct store *s);
  * example because a key is damaged. Blocks; call it before the store is used. */
 enum store_err store_counts_rebuild(struct store *s) MUST_USE;
 
-/* Returns whether a flush would repack leaves or reclaim free pages. Event loop only. */
+/* Returns whether a flush would collect blocks, repack leaves or reclaim free pages. Event loop only. */
 bool store_wants_cleanup(const struct store *s);
 
 /* Returns the state published by the last completed flush, valid until the next one completes.
@@ -176,9 +178,9 @@ const struct store_state *store_published(const struct store *s);
  * which has its own limits and is not freed by compaction. Event loop only; does no I/O. */
 struct store_usage {
     uint64_t file_bytes;
-    uint64_t in_use_bytes; /* at most file_bytes */
+    uint64_t in_use_bytes; /* at most file_bytes; excludes dead rows and the slack of blocks */
     uint64_t log_bytes;
-    uint64_t key_tree_bytes; /* part of in_use_bytes */
+    uint64_t key_tree_bytes; /* the key index's part of in_use_bytes */
 };
 struct store_usage store_usage(const struct store *s);
 

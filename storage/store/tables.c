@@ -32,14 +32,14 @@ static enum store_err change_write(struct store_writer *w, struct table_tree_wri
 {
     struct kv_record row = memtable_record(node);
     size_t row_bytes = ROW_BYTES + row.key.size + row.value.size;
-    uint64_t overflow_bytes = row_bytes > w->store->page_bytes / 2 ? row_bytes : 0;
+    uint64_t overflow_bytes = row_bytes > STORE_PAGE_BYTES / 2 ? row_bytes : 0;
     bool is_adjacent = false;
     enum store_err err = store_writer_reserve(w, overflow_bytes);
     if (err == STORE_OK)
         err = table_tree_put(writer, w->txn, w->store->trees.table, &row, &is_adjacent);
     if (err == STORE_OK)
-        err = store_writer_reserve(w, is_adjacent ? store_row_dirty_bytes(w->store, row_bytes)
-                                                  : store_leaf_dirty_bytes(w->store));
+        err = store_writer_reserve(w, is_adjacent ? store_row_dirty_bytes(row_bytes)
+                                                  : STORE_LEAF_DIRTY_BYTES);
     if (err == STORE_OK)
         store_pace_work(&w->store->pace, w->store->io, STORE_PACE_KEY);
     return err;
@@ -73,7 +73,7 @@ enum store_err store_tables_clean(struct store_writer *w, uint64_t count_max)
     for (uint64_t i = 0; i < count_max && removed > 0; i++) {
         enum store_err err = table_tree_clean(w->txn, w->store->trees.table, limit, &removed);
         if (err == STORE_OK)
-            err = store_writer_reserve(w, removed * store_leaf_dirty_bytes(w->store));
+            err = store_writer_reserve(w, removed * STORE_LEAF_DIRTY_BYTES);
         if (err != STORE_OK)
             return err;
         store_repack_on_removed(w->store, removed);

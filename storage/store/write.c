@@ -3,11 +3,12 @@
 #include <errno.h>
 
 #include "base/file_system.h"
+#include "base/number.h"
 #include "storage/disk/cipher.h"
 #include "storage/store/lmdb_write.h"
+#include "storage/tree/rev_write.h"
 
 enum {
-    ROW_OVERHEAD_BYTES = 64, /* a row's key, and its share of the parent branch page */
     /* Reserved for the meta row, its branch pages and LMDB's free list. */
     COMMIT_PAGES = 8,
     /* A disk with less free space than this counts as full. The margin allows for a journal segment
@@ -17,8 +18,7 @@ enum {
 
 enum store_err store_writer_renew(struct store_writer *w)
 {
-    w->dirty_bytes = COMMIT_PAGES * w->store->page_bytes;
-    w->keys.cursor = NULL;
+    w->dirty_bytes = COMMIT_PAGES * STORE_PAGE_BYTES;
     return store_err_of_mdb(mdb_txn_begin(w->store->env, NULL, 0, &w->txn));
 }
 
@@ -26,6 +26,8 @@ enum store_err store_writer_begin(struct store_writer *w, struct store *s)
 {
     w->store = s;
     w->txn = NULL;
+    w->delta.cursor = NULL;
+    w->revs = NULL;
     w->publish = s->published;
     w->added_weight = 0;
     if (s->cipher != NULL)
@@ -83,10 +85,12 @@ enum store_err store_writer_commit(struct store_writer *w)
         .count_seed = w->store->count_seed,
         .state = w->publish,
     };
-    enum store_err err = store_meta_put(w->txn, w->store->trees.meta, &meta);
+    enum store_err err = store_revs_end(w);
+    if (err == STORE_OK)
+        err = store_meta_put(w->txn, w->store->trees.meta, &meta);
     if (err != STORE_OK)
         return err;
-    key_tree_writer_close(&w->keys);
+    key_tree_writer_close(&w->delta);
     int rc = commit_in_steps(w);
     w->txn = NULL; /* a commit frees the transaction even if it fails */
     return err_of_commit(w, rc);
@@ -94,7 +98,9 @@ enum store_err store_writer_commit(struct store_writer *w)
 
 void store_writer_abort(struct store_writer *w)
 {
-    key_tree_writer_close(&w->keys);
+    key_tree_writer_close(&w->delta);
+    rev_writer_close(w->revs);
+    w->revs = NULL;
     if (w->txn != NULL)
         mdb_txn_abort(w->txn);
     w->txn = NULL;
@@ -103,7 +109,7 @@ void store_writer_abort(struct store_writer *w)
 /* Commits first if `bytes` more do not fit in the open transaction. A single row always fits. */
 enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes)
 {
-    bool is_empty = w->dirty_bytes == COMMIT_PAGES * w->store->page_bytes;
+    bool is_empty = w->dirty_bytes == COMMIT_PAGES * STORE_PAGE_BYTES;
     if (!is_empty && w->dirty_bytes + bytes > w->store->dirty_bytes_max) {
         enum store_err err = store_writer_commit(w);
         if (err == STORE_OK)
@@ -115,12 +121,12 @@ enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes)
     return STORE_OK;
 }
 
-uint64_t store_row_dirty_bytes(const struct store *s, size_t row_bytes)
+uint64_t store_row_dirty_bytes(size_t row_bytes)
 {
     /* LMDB moves a row to an overflow page unless two such rows, with headers, fit in a leaf. */
     enum { ROW_COST_BYTES = 64, HEADERS_BYTES = 148 };
-    if (row_bytes + HEADERS_BYTES > s->page_bytes / 2)
-        return s->page_bytes + ROW_COST_BYTES;
+    if (row_bytes + HEADERS_BYTES > STORE_PAGE_BYTES / 2)
+        return STORE_PAGE_BYTES + ROW_COST_BYTES;
     return row_bytes + row_bytes / 2 + ROW_COST_BYTES; /* pages are never completely full */
 }
 
@@ -129,28 +135,37 @@ bool store_cleanup_is_overdue(const struct store_writer *w)
     return w->store->io->ops->now_us(w->store->io) >= w->cleanup_end_us;
 }
 
-uint64_t store_leaf_dirty_bytes(const struct store *s)
+/* Allows for the index, and for blocks that end early or are smaller than a page. */
+static uint64_t block_dirty_bytes(const struct store *s, size_t record_bytes)
 {
-    return s->page_bytes + s->page_bytes / 8;
+    enum { ENTRY_BYTES = 10 };
+    uint64_t bytes = record_bytes + record_bytes / 16 + ENTRY_BYTES;
+    return bytes * max_u64(STORE_PAGE_BYTES / s->block_bytes, 1);
 }
 
-/* Adjacent rows share leaves, which may be half full after a split. Any other row may dirty a leaf
- * of its own. */
-enum store_err store_writer_put_keys(struct store_writer *w, const struct kv_record *records,
-                                     size_t count)
+enum store_err store_revs_end(struct store_writer *w)
 {
-    enum store_err err = STORE_OK;
-    if (w->keys.cursor == NULL)
-        err = key_tree_writer_open(&w->keys, w->txn, w->store->trees.key);
-    bool is_adjacent = false;
-    size_t row_bytes = 0;
+    enum store_err err = w->revs != NULL ? rev_writer_finish(w->revs) : STORE_OK;
+    rev_writer_close(w->revs);
+    w->revs = NULL;
+    return err;
+}
+
+/* The compressed size is known only afterwards, so the excess of the reservation is returned. The
+ * last block is written even if it is not full. */
+enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record)
+{
+    const struct store *s = w->store;
+    size_t bytes = REV_RECORD_OVERHEAD_BYTES_MAX + record->key.size + record->value_bytes;
+    uint64_t reserved = bytes + 2 * s->block_bytes;
+    enum store_err err = store_writer_reserve(w, reserved);
+    bool begins = w->revs == NULL;
+    if (err == STORE_OK && begins)
+        err = rev_writer_open(w->txn, s->trees.rev, s->block_bytes, &w->revs);
     if (err == STORE_OK)
-        err = key_tree_put(&w->keys, records, count, &w->store->next_layer_id, &row_bytes,
-                           &is_adjacent);
-    if (err != STORE_OK)
-        return err;
-    uint64_t leaves = records[0].key.size / KEY_TREE_SEGMENT_BYTES + !is_adjacent;
-    uint64_t adjacent_bytes =
-        is_adjacent ? ROW_OVERHEAD_BYTES + store_row_dirty_bytes(w->store, row_bytes) : 0;
-    return store_writer_reserve(w, leaves * store_leaf_dirty_bytes(w->store) + adjacent_bytes);
+        err = rev_writer_put(w->revs, record, &bytes);
+    if (err == STORE_OK)
+        w->dirty_bytes = w->dirty_bytes - reserved + (begins ? 2 * s->block_bytes : 0) +
+                         block_dirty_bytes(s, bytes);
+    return err;
 }

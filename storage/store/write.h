@@ -11,23 +11,27 @@
 
 #include "storage/store/meta.h"
 #include "storage/store/pace.h"
-#include "storage/tree/key.h"
+#include "storage/tree/block_tree.h"
+#include "storage/tree/key_index.h"
 #include "storage/tree/pack.h"
+#include "storage/tree/page_size.h"
 
 enum {
     STORE_DIRTY_BYTES_MAX = 256 << 20, /* half the number of pages at which LMDB 0.9.24 spills */
     STORE_DIRTY_BYTES_MIN = 64 << 10,
-    STORE_DIRTY_PAGES_MIN = 16, /* raises the limit for a store with large pages */
+    STORE_DIRTY_BLOCKS = 32, /* a smaller transaction makes the blocks smaller */
+    /* A random put copies its leaf, and occasionally splits it or copies a branch page. */
+    STORE_LEAF_DIRTY_BYTES = STORE_PAGE_BYTES + STORE_PAGE_BYTES / 8,
     STORE_MEMBERSHIP_BYTES_MAX = 192 << 10,
     STORE_OWN_READERS = 2, /* beyond the caller's: store_log_read, and one for the write job */
-    STORE_TREES = 6,
+    STORE_TREES = 7,
 };
 
 struct store_trees {
     MDB_dbi meta;
     MDB_dbi log;
     MDB_dbi rev;
-    MDB_dbi key;
+    struct key_index key;
     MDB_dbi count;
     MDB_dbi table; /* named "part" on disk */
 };
@@ -40,6 +44,22 @@ struct store_repack {
     bool is_thorough; /* the pass was requested */
 };
 
+enum store_collect_effort {
+    STORE_COLLECT_CHEAP,
+    STORE_COLLECT_THOROUGH,
+    STORE_COLLECT_PURGE, /* also leaves no dead row in the file */
+};
+
+/* The progress of collection (collect.c). */
+struct store_collect {
+    bool is_pending;
+    enum store_collect_effort effort;
+    bool is_in_keys;
+    struct block_position at;
+    bool is_past;         /* a range that ends there is done */
+    uint64_t range_count; /* done so far */
+};
+
 struct store {
     struct io *io;
     struct cipher *cipher; /* also in env's user context; NULL: no encryption */
@@ -48,10 +68,8 @@ struct store {
     struct store_trees trees;
     uint64_t cluster_id;
     struct hash_seed count_seed; /* of the count tree; fixed once the store is open */
-    /* LMDB's page size, which is a property of the file. LMDB takes it from the kernel, up to 32
-     * KiB, when it creates the file. */
-    uint64_t page_bytes;
     uint64_t dirty_bytes_max;
+    size_t block_bytes; /* of new blocks, without LMDB's header */
     struct store_pace pace;
     /* Owned by the event loop. */
     bool busy; /* a job is running */
@@ -60,7 +78,7 @@ struct store {
     struct store_usage usage;
     struct histogram commit_times;
     uint64_t reclaim_us; /* when free pages are reclaimed unless they are reused; 0: too few */
-    bool has_cleanup;    /* the last flush has left repacking or reclaiming unfinished */
+    bool has_cleanup;    /* the last flush has left some of its cleanup unfinished */
     uint64_t debt;       /* see store_compaction_debt */
     struct list pins;    /* list of store_pin */
     uint32_t pin_count;
@@ -78,6 +96,7 @@ struct store {
     struct store_sweep *sweep; /* compaction in progress (compact.c); NULL: none */
     uint64_t next_layer_id;
     struct store_repack repack;
+    struct store_collect collect;
     bool is_reclaiming;    /* a reclaim has begun, and is not complete */
     uint64_t reclaim_page; /* where it resumes (reclaim.h) */
     bool lacks_holes;      /* the file system has refused to punch one */
@@ -92,9 +111,10 @@ struct store_writer {
     MDB_txn *txn;
     struct store_state publish;  /* the state in the next commit's meta row */
     uint64_t dirty_bytes;        /* of the open transaction, estimated */
-    struct key_tree_writer keys; /* in the open transaction */
+    struct key_tree_writer delta; /* in the open transaction */
+    struct rev_writer *revs; /* likewise; NULL: closed */
     uint64_t added_weight;       /* of the records written so far (store_record_weight) */
-    uint64_t cleanup_end_us;     /* deadline for compaction and repacking */
+    uint64_t cleanup_end_us;     /* deadline for compaction and cleanup */
 };
 
 /* The next flush must wait for this one, and on a cold store each row may take a disk read. */
@@ -108,21 +128,11 @@ int store_txn_commit(const struct store *s, MDB_txn *txn) MUST_USE;
 
 enum store_err store_writer_begin(struct store_writer *w, struct store *s) MUST_USE;
 
-/* Estimates the bytes dirtied by a row of the log or rev tree, which may share a page with its
- * neighbors or have its own. */
-uint64_t store_row_dirty_bytes(const struct store *s, size_t row_bytes);
-
-/* Estimates the bytes dirtied by a random put, which copies its leaf and occasionally splits it or
- * copies a branch page. */
-uint64_t store_leaf_dirty_bytes(const struct store *s);
+/* Estimates the bytes dirtied by a row that may share a page with its neighbors or have its own. */
+uint64_t store_row_dirty_bytes(size_t row_bytes);
 
 /* Accounts for bytes that are about to be dirtied, or for a few that just were. */
 enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes) MUST_USE;
-
-/* Puts a run of changes to one key into the key tree (key_tree_put), and accounts for it. Cheapest
- * in key order. */
-enum store_err store_writer_put_keys(struct store_writer *w, const struct kv_record *records,
-                                     size_t count) MUST_USE;
 
 /* Commits the open transaction. After STORE_OK none is open. */
 enum store_err store_writer_commit(struct store_writer *w) MUST_USE;
@@ -155,13 +165,20 @@ struct store_count_deltas {
     size_t capacity;
 };
 
-/* Appends a snapshot's records to the key tree. They must be ordered by key, and then newest first.
+/* Writes a memtable's records to the key index, and adds them to `deltas`. `revision` is about to be
+ * published. */
+enum store_err store_keys_flush(struct store_writer *w, const struct memtable *memtable,
+                                int64_t revision, struct store_count_deltas *deltas) MUST_USE;
+
+/* Appends a snapshot's records to the key index. They must be ordered by key, and then newest first.
  * Values are not needed. */
 enum store_err store_keys_load(struct store_writer *w, const struct kv_record *records,
                                size_t count) MUST_USE;
 
-/* Writes a record to the rev tree. Cheapest in revision order. */
+/* Appends a record to the rev tree (rev_writer_put). The tree cannot be read until the next commit or
+ * store_revs_end. */
 enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record) MUST_USE;
+enum store_err store_revs_end(struct store_writer *w) MUST_USE;
 
 /* ---- system table rows (storage/tree/table.h) ---- */
 
@@ -244,14 +261,21 @@ enum store_err store_compact(struct store_writer *w, struct store_flush *flush) 
 /* Discards the state of a compaction in progress, so that the next one starts over. */
 void store_sweep_drop(struct store *s);
 
+/* ---- collection ---- */
+
+/* Begins a pass over all blocks, with at least the effort of one that is pending. */
+void store_collect_begin(struct store *s, enum store_collect_effort effort);
+
+/* Handles the next run of a pending pass in the open transaction. Adds what that took to *cost, in
+ * rows of a compaction. */
+enum store_err store_collect_step(struct store_writer *w, uint64_t *cost) MUST_USE;
+
+/* Continues a pending pass, on the terms of store_repack. */
+enum store_err store_collect(struct store_writer *w, uint64_t cost_max) MUST_USE;
+
 /* ---- repacking ---- */
 
 void store_repack_on_removed(struct store *s, uint64_t row_count);
-
-/* Packs the rev tree between records that were just removed, if that is cheap. There is at least
- * one, and they ascend. May dirty up to `count` pages of the open transaction. */
-enum store_err store_repack_between(struct store_writer *w, const struct kv_revision *removed,
-                                    size_t count) MUST_USE;
 
 /* Begins a complete pass. */
 void store_repack_all(struct store *s);

@@ -32,16 +32,16 @@ static enum store_err keys_walk(struct counting *c, struct slice from,
     struct kv_record record;
     bool found;
     uint64_t live = 0;
-    key_tree_cursor_end_at(c->reader->keys, to);
-    enum store_err err = key_tree_cursor_seek(c->reader->keys, from, &record, &found);
+    key_index_cursor_end_at(c->reader->keys, to);
+    enum store_err err = key_index_cursor_seek(c->reader->keys, from, &record, &found);
     while (err == STORE_OK) {
         bool counts = found && live < count_max && key_interval_ends_after(to, record.key);
-        uint64_t layers = key_tree_cursor_take_layers(c->reader->keys);
+        uint64_t layers = key_index_cursor_take_layers(c->reader->keys);
         if (!steps_spend(c, counts + layers * COUNT_TREE_LAYER_STEPS) || !counts)
             break;
         live += !record.tombstone;
         if (live < count_max)
-            err = key_tree_cursor_next(c->reader->keys, &record, &found);
+            err = key_index_cursor_next(c->reader->keys, &record, &found);
     }
     return err == STORE_OK ? count_add(c, live) : err;
 }

@@ -29,7 +29,7 @@
 #include "base/hash.h"
 #include "storage/memory/key_interval.h"
 #include "storage/tree/err.h"
-#include "storage/tree/key.h"
+#include "storage/tree/key_index.h"
 
 enum {
     COUNT_TREE_LEVELS = 6,
@@ -55,7 +55,7 @@ enum { COUNT_TREE_LAYER_STEPS = 4 }; /* to enter or leave a layer of a long key 
 
 struct count_tree_reader {
     MDB_cursor *rows;
-    struct key_tree_cursor *keys; /* opened at the published revision, one version per key */
+    struct key_index_cursor *keys; /* opened at the published revision, one version per key */
     uint64_t steps_left;          /* steps left: each row or key costs one */
 };
 
@@ -100,7 +100,7 @@ struct count_tree_writer {
     MDB_dbi dbi;
     struct hash_seed seed;
     MDB_cursor *rows;
-    struct key_tree_cursor *old_keys; /* NULL: no key was live */
+    struct key_index_cursor *old_keys; /* NULL: no key was live */
     bool has_loaded;
     struct count_walk walk;
     struct count_block blocks[COUNT_TREE_LEVELS];
@@ -109,7 +109,7 @@ struct count_tree_writer {
 /* `old_keys` is a cursor on the key tree from before the changes, borrowed until the end. It may
  * be NULL if no key is live at or after any key that will be added. */
 enum store_err count_tree_writer_begin(struct count_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
-                                       struct hash_seed seed, struct key_tree_cursor *old_keys)
+                                       struct hash_seed seed, struct key_index_cursor *old_keys)
     MUST_USE;
 
 /* Records that a key is created (delta 1) or deleted (-1). Keys must ascend. Returns

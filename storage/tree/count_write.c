@@ -21,7 +21,7 @@ static struct slice boundary_slice(const struct count_boundary *b)
 }
 
 enum store_err count_tree_writer_begin(struct count_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
-                                       struct hash_seed seed, struct key_tree_cursor *old_keys)
+                                       struct hash_seed seed, struct key_index_cursor *old_keys)
 {
     memset(w, 0, sizeof *w);
     w->txn = txn;
@@ -121,13 +121,13 @@ static enum store_err walk_to(struct count_tree_writer *w, struct slice key, uin
     struct count_walk *walk = &w->walk;
     enum store_err err = STORE_OK;
     if (!walk->has_begun)
-        err = key_tree_cursor_seek(w->old_keys, boundary_slice(&walk->from), &walk->record,
+        err = key_index_cursor_seek(w->old_keys, boundary_slice(&walk->from), &walk->record,
                                    &walk->found);
     walk->has_begun = true;
     while (err == STORE_OK && walk->found && walk->visited < count_max &&
            slice_compare(walk->record.key, key) < 0) {
         walk->visited += !walk->record.tombstone;
-        err = key_tree_cursor_next(w->old_keys, &walk->record, &walk->found);
+        err = key_index_cursor_next(w->old_keys, &walk->record, &walk->found);
     }
     return err;
 }
@@ -138,11 +138,11 @@ static enum store_err walk_find_total(struct count_tree_writer *w)
     struct count_walk *walk = &w->walk;
     const struct count_block *block = &w->blocks[0];
     enum store_err err =
-        key_tree_cursor_seek(w->old_keys, boundary_slice(&walk->from), &walk->record, &walk->found);
+        key_index_cursor_seek(w->old_keys, boundary_slice(&walk->from), &walk->record, &walk->found);
     walk->total = 0;
     while (err == STORE_OK && walk->found && block_covers(block, walk->record.key)) {
         walk->total += !walk->record.tombstone;
-        err = key_tree_cursor_next(w->old_keys, &walk->record, &walk->found);
+        err = key_index_cursor_next(w->old_keys, &walk->record, &walk->found);
     }
     walk->total_is_known = true;
     return err;

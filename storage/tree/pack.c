@@ -16,26 +16,27 @@
 #include <string.h>
 
 #include "base/arena.h"
+#include "storage/tree/page_size.h"
 
 /* LMDB's page layout. */
 enum { PAGE_HEADER_BYTES = 16, NODE_HEADER_BYTES = 10, PAGE_NUMBER_BYTES = 8 };
 
-static size_t node_bytes_max(size_t page_bytes)
+static size_t node_bytes_max(void)
 {
-    return (page_bytes - PAGE_HEADER_BYTES) / 2;
+    return (STORE_PAGE_BYTES - PAGE_HEADER_BYTES) / 2;
 }
 
-static uint64_t overflow_pages(size_t page_bytes, const MDB_val *key, const MDB_val *row)
+static uint64_t overflow_pages(const MDB_val *key, const MDB_val *row)
 {
-    if (NODE_HEADER_BYTES + key->mv_size + row->mv_size <= node_bytes_max(page_bytes))
+    if (NODE_HEADER_BYTES + key->mv_size + row->mv_size <= node_bytes_max())
         return 0;
-    return (PAGE_HEADER_BYTES + row->mv_size - 1) / page_bytes + 1;
+    return (PAGE_HEADER_BYTES + row->mv_size - 1) / STORE_PAGE_BYTES + 1;
 }
 
-static size_t node_bytes(size_t page_bytes, const MDB_val *key, const MDB_val *row)
+static size_t node_bytes(const MDB_val *key, const MDB_val *row)
 {
     size_t bytes = NODE_HEADER_BYTES + key->mv_size +
-                   (overflow_pages(page_bytes, key, row) > 0 ? PAGE_NUMBER_BYTES : row->mv_size);
+                   (overflow_pages(key, row) > 0 ? PAGE_NUMBER_BYTES : row->mv_size);
     return bytes + bytes % 2;
 }
 
@@ -78,38 +79,31 @@ static int row_seek(MDB_cursor *reader, const struct pack_key *from, MDB_val *re
     return rc;
 }
 
-static bool has_reached(MDB_cursor *reader, const MDB_val *key, const struct pack_key *until)
-{
-    MDB_val end = val_of(until);
-    return mdb_cmp(mdb_cursor_txn(reader), mdb_cursor_dbi(reader), key, &end) >= 0;
-}
-
 /* Keys point into their leaf. The map is only aligned to the kernel's pages, which may be smaller
  * than the file's, so positions count from the start of the map. */
-enum store_err pack_measure(MDB_cursor *reader, const void *map, size_t page_bytes,
-                            const struct pack_key *from, const struct pack_key *until,
+enum store_err pack_measure(MDB_cursor *reader, const void *map, const struct pack_key *from,
                             uint64_t pages_max, struct pack_range *ret_range)
 {
     MDB_val key;
     MDB_val row;
     uintptr_t leaf = 0; /* a meta page */
-    size_t fill = page_bytes;
+    size_t fill = STORE_PAGE_BYTES;
     int rc = row_seek(reader, from, &key, &row);
     *ret_range = (struct pack_range){ .row_count = 0 };
     if (rc == MDB_SUCCESS)
         key_copy(&ret_range->first, &key);
     for (; rc == MDB_SUCCESS; rc = row_next(reader, &key, &row)) {
-        uintptr_t page = ((uintptr_t)key.mv_data - (uintptr_t)map) / page_bytes;
-        if (ret_range->packed_pages >= pages_max || (until && has_reached(reader, &key, until))) {
+        uintptr_t page = ((uintptr_t)key.mv_data - (uintptr_t)map) / STORE_PAGE_BYTES;
+        if (ret_range->packed_pages >= pages_max) {
             key_copy(&ret_range->next, &key);
             break;
         }
-        size_t bytes = node_bytes(page_bytes, &key, &row);
-        bool starts_leaf = fill + bytes > page_bytes;
+        size_t bytes = node_bytes(&key, &row);
+        bool starts_leaf = fill + bytes > STORE_PAGE_BYTES;
         fill = (starts_leaf ? PAGE_HEADER_BYTES : fill) + bytes;
         ret_range->row_count++;
-        ret_range->pages += (page != leaf) + overflow_pages(page_bytes, &key, &row);
-        ret_range->packed_pages += starts_leaf + overflow_pages(page_bytes, &key, &row);
+        ret_range->pages += (page != leaf) + overflow_pages(&key, &row);
+        ret_range->packed_pages += starts_leaf + overflow_pages(&key, &row);
         leaf = page;
     }
     return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
@@ -129,7 +123,6 @@ enum leaf_state {
 struct packer {
     MDB_txn *txn;
     MDB_dbi dbi;
-    size_t page_bytes;
     int rc;                   /* the first error, after which all operations do nothing */
     struct pack_key wedge[2]; /* the large spacers; empty if there is no gap for them */
     struct pack_key spacer;   /* the small one that is in the tree; empty: none */
@@ -191,7 +184,7 @@ static void row_delete(struct packer *p, MDB_val key)
 
 static void wedge_put(struct packer *p, const struct pack_key *key)
 {
-    MDB_val row = { .mv_size = node_bytes_max(p->page_bytes) - NODE_HEADER_BYTES - key->size };
+    MDB_val row = { .mv_size = node_bytes_max() - NODE_HEADER_BYTES - key->size };
     if (key->size > 0)
         row_put(p, val_of(key), row, MDB_NOOVERWRITE | MDB_RESERVE);
 }
@@ -199,7 +192,7 @@ static void wedge_put(struct packer *p, const struct pack_key *key)
 static size_t spacer_bytes(const struct packer *p)
 {
     MDB_val key = val_of(&p->spacer);
-    return node_bytes(p->page_bytes, &key, &(MDB_val){ .mv_size = 0 });
+    return node_bytes(&key, &(MDB_val){ .mv_size = 0 });
 }
 
 static void spacer_delete(struct packer *p)
@@ -213,12 +206,12 @@ static void spacer_delete(struct packer *p)
 static void leaf_begin(struct packer *p, MDB_val key, MDB_val row)
 {
     MDB_val truncated = p->previous_row;
-    size_t moved_bytes = node_bytes(p->page_bytes, &p->previous, &p->previous_row);
+    size_t moved_bytes = node_bytes(&p->previous, &p->previous_row);
     if (!key_between(p, p->previous, key, &p->spacer) || moved_bytes < 2 * spacer_bytes(p)) {
         p->spacer.size = 0;
     } else {
         moved_bytes = spacer_bytes(p);
-        if (p->fill + moved_bytes > p->page_bytes) {
+        if (p->fill + moved_bytes > STORE_PAGE_BYTES) {
             truncated.mv_size -= moved_bytes < truncated.mv_size ? moved_bytes : truncated.mv_size;
             row_put(p, p->previous, truncated, 0);
         }
@@ -235,7 +228,7 @@ static void leaf_begin(struct packer *p, MDB_val key, MDB_val row)
 static void on_split(struct packer *p)
 {
     if (p->state == LEAF_LAST) {
-        p->fill = PAGE_HEADER_BYTES + node_bytes(p->page_bytes, &p->previous, &p->previous_row);
+        p->fill = PAGE_HEADER_BYTES + node_bytes(&p->previous, &p->previous_row);
         p->state = LEAF_MEASURED;
         return;
     }
@@ -246,13 +239,13 @@ static void on_split(struct packer *p)
 
 static void row_append(struct packer *p, MDB_val key, MDB_val row)
 {
-    size_t bytes = node_bytes(p->page_bytes, &key, &row);
+    size_t bytes = node_bytes(&key, &row);
     /* A deletion from a nearly empty leaf would take a row from the one before it. */
-    if (p->spacer.size > 0 && p->fill > p->page_bytes / 2) {
+    if (p->spacer.size > 0 && p->fill > STORE_PAGE_BYTES / 2) {
         p->fill -= spacer_bytes(p);
         spacer_delete(p);
     }
-    if (p->state == LEAF_MEASURED && p->fill + bytes > p->page_bytes)
+    if (p->state == LEAF_MEASURED && p->fill + bytes > STORE_PAGE_BYTES)
         leaf_begin(p, key, row);
     else if (row_put(p, key, row, MDB_NOOVERWRITE))
         on_split(p);
@@ -314,10 +307,9 @@ static int range_check(MDB_txn *txn, MDB_dbi dbi, const struct pack_range *range
     return rows == range->row_count && is_at_next ? MDB_SUCCESS : MDB_CORRUPTED;
 }
 
-enum store_err pack_rewrite(MDB_cursor *reader, MDB_txn *txn, size_t page_bytes,
-                            const struct pack_range *range)
+enum store_err pack_rewrite(MDB_cursor *reader, MDB_txn *txn, const struct pack_range *range)
 {
-    struct packer p = { .txn = txn, .dbi = mdb_cursor_dbi(reader), .page_bytes = page_bytes };
+    struct packer p = { .txn = txn, .dbi = mdb_cursor_dbi(reader) };
     struct arena arena;
     arena_init(&arena, COPY_BYTES_MAX);
     struct row_copy *rows = arena_zalloc(&arena, range->row_count * sizeof *rows);

@@ -43,3 +43,9 @@ void readahead_on_row(const void *row)
         readahead_request((const void *)(pages.first * STORE_PAGE_BYTES),
                           pages.count * STORE_PAGE_BYTES);
 }
+
+void readahead_on_bytes(struct slice bytes)
+{
+    for (size_t at = 0; at < bytes.size; at += STORE_PAGE_BYTES)
+        readahead_on_row(bytes.data + at);
+}

@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/slice.h"
+
 enum {
     READAHEAD_STEPS = 4,      /* sequential steps before prefetching starts */
     READAHEAD_STEP_PAGES = 8, /* a longer step is a jump */
@@ -43,5 +45,8 @@ void readahead_request(const void *address, size_t bytes);
 
 /* Reports that this thread's scan has reached the row at this address. */
 void readahead_on_row(const void *row);
+
+/* The same for every page of these bytes, which are about to be read. */
+void readahead_on_bytes(struct slice bytes);
 
 #endif

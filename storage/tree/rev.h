@@ -1,92 +1,63 @@
-/* rev.h: the `rev` tree: (revision, sub, chunk) -> the whole record, append-only.
+/* rev.h: reads the `rev` tree, which holds every whole record in revision order.
  *
- *   LMDB key:  revision (8, BE) | sub (4, BE) | chunk (4, BE)
- *   chunk 0:   header (record_row.h, 14 to 48 bytes, with the key size) | key | value ...
- *   or:        5 (1) | frame size (4, LE) | key check (4, LE) | header | key | the value as a zstd
- *              frame (compress.h). The key check covers the revision, the header and the key.
- * A row holds from 1 to REV_TREE_CHUNK_BYTES bytes, to fit in a page, and chunk 0 at least the
- * header; key and value continue in later chunks. In an encrypted store, all these bytes form one
- * ciphertext (storage/disk/cipher.h), preceded by its size (4), with the LMDB key of chunk 0 as
- * associated data.
+ * It is a tree of blocks (block_tree.h, rev_block.h). rev_write.h changes it. A record that has
+ * been removed is invisible at once, although its bytes stay until its block is rewritten.
+ *
+ * A record's key and value point into the map if it is plain and in one piece, and into the arena
+ * otherwise. Every record that is returned has been verified.
  *
  * Internal to storage/. Thread: that of the transaction. Errors: store_err. */
 #ifndef STORAGE_TREE_REV_H
 #define STORAGE_TREE_REV_H
 
-#include <lmdb.h>
+#include "storage/tree/rev_block.h"
+#include "storage/tree/rev_record.h"
 
-#include "base/arena.h"
-#include "storage/disk/cipher.h"
-#include "storage/memory/record.h"
-#include "storage/tree/err.h"
-#include "storage/tree/record_row.h"
+/* Each process must call this before using the database. With MDB_CREATE, the tree must be new. */
+enum store_err rev_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi) MUST_USE;
 
-enum {
-    REV_TREE_CHUNK_BYTES = 4080,
-    REV_TREE_HEADER_BYTES_MAX = 9 + RECORD_ROW_BYTES_MAX, /* precedes key and value */
-    REV_TREE_ENCRYPTED_BYTES = 4 + CIPHER_BYTES,          /* overhead of encryption */
-    REV_TREE_RECORD_BYTES_MAX = 128 << 20, /* of key and value; requests are limited to far less */
+/* Remembers its block and its place, so that a scan needs no search. Zero-initialize it. It must be
+ * opened again after the tree has changed. */
+struct rev_cursor {
+    MDB_cursor *rows;
+    bool has_block;
+    struct block_range range;
+    struct rev_block block;
+    bool is_scanning;          /* the next two fields are valid */
+    struct kv_revision resume; /* directly follows the last result of a seek */
+    uint32_t resume_at;
 };
 
-/* Opens the tree and sets its comparator. Each process must call this before using the database. */
-enum store_err rev_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) MUST_USE;
+/* A cursor that has been used in a read transaction can be opened again in another. */
+enum store_err rev_cursor_open(struct rev_cursor *c, MDB_txn *txn, MDB_dbi dbi) MUST_USE;
 
-/* Appends a record of at most REV_TREE_RECORD_BYTES_MAX (asserted). Revisions must ascend. Putting
- * the same record again has no effect. *ret_bytes is the total size of its rows. */
-enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record,
-                            size_t *ret_bytes) MUST_USE;
+/* Idempotent. A cursor in a write transaction must be closed before that ends. */
+void rev_cursor_close(struct rev_cursor *c);
 
-/* Reads the record at mod, and verifies its checksum. Key and value point into the map if the
- * record is a single plain row, and into the arena otherwise. A missing record is
- * STORE_E_CORRUPT, because the key tree refers to it. Reuse one cursor for many records, so that
- * one on the same page as the last needs no search from the root. */
-enum store_err rev_tree_get(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
-                            struct kv_record *ret_record) MUST_USE;
-
-/* rev_tree_get in two steps, so that several rows can be found and prefetched before the first is
- * decoded. The row points into the map. */
-enum store_err rev_tree_find(MDB_cursor *cursor, struct kv_revision mod, struct slice *ret_row)
+/* Reads the first record at or after mod. *ret_found is false at the end. */
+enum store_err rev_cursor_seek(struct rev_cursor *c, struct kv_revision mod, enum rev_wanted wanted,
+                               struct arena *arena, struct kv_record *ret_record, bool *ret_found)
     MUST_USE;
-enum store_err rev_tree_load(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
-                             struct arena *arena, struct kv_record *ret_record) MUST_USE;
 
-/* Loads the pages of 1 to PRELOAD_RANGES_MAX records from disk in parallel (preload.h). */
-void rev_tree_preload(MDB_txn *txn, const void *map, const struct kv_revision *mods, size_t count);
+/* Reads the record at mod. A missing one is STORE_E_CORRUPT, because the key index refers to it. */
+enum store_err rev_cursor_get(struct rev_cursor *c, struct kv_revision mod, struct arena *arena,
+                              struct kv_record *ret_record) MUST_USE;
 
-/* Reads the first record at or after mod, like rev_tree_get. *ret_found is false at the end. The
- * record before it is verified too, except for the one at mod.sub - 1, which a scan has just read.
- */
-enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
-                             struct kv_record *ret_record, bool *ret_found) MUST_USE;
+/* rev_cursor_get in two steps, so that several records can be found and prefetched before the first
+ * is decoded. */
+enum store_err rev_cursor_find(struct rev_cursor *c, struct kv_revision mod,
+                               struct rev_piece *ret_piece) MUST_USE;
+enum store_err rev_cursor_load(struct rev_cursor *c, const struct rev_piece *piece,
+                               struct arena *arena, struct kv_record *ret_record) MUST_USE;
 
-/* Like rev_tree_seek, without a cursor. Pointers into the map are valid until the transaction's
- * next write. */
+/* Loads the pages of up to PRELOAD_SPANS_MAX records from disk in parallel (preload.h). */
+void rev_cursor_preload(struct rev_cursor *c, const struct kv_revision *mods, size_t count);
+
+/* rev_cursor_seek for a single record. */
 enum store_err rev_tree_next(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod, struct arena *arena,
                              struct kv_record *ret_record, bool *ret_found) MUST_USE;
 
-/* Like rev_tree_next, but a compressed value is verified and then returned only in that form. */
-enum store_err rev_tree_next_stored(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod,
-                                    struct arena *arena, struct kv_record *ret_record,
-                                    bool *ret_found) MUST_USE;
-
-/* Like rev_tree_seek and rev_tree_next, but a compressed value is left empty if the rest of the
- * record can be verified without it. value_bytes still has its size. */
-enum store_err rev_tree_seek_key(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
-                                 struct kv_record *ret_record, bool *ret_found) MUST_USE;
-enum store_err rev_tree_next_key(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod,
-                                 struct arena *arena, struct kv_record *ret_record, bool *ret_found)
-    MUST_USE;
-
-/* Counts the rows of the records from `first` to `last`, inclusive. */
-enum store_err rev_tree_count_rows(MDB_txn *txn, MDB_dbi dbi, struct kv_revision first,
-                                   struct kv_revision last, uint64_t *ret_count) MUST_USE;
-
-struct pack_key;
-
-/* Returns the LMDB key of the record's first row. */
-void rev_tree_row_key(struct kv_revision mod, struct pack_key *ret_key);
-
-/* Removes all chunks of the record at mod, if it exists. */
-enum store_err rev_tree_remove(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod) MUST_USE;
+/* Verifies the whole index of a range's block, including the entries of dead records. */
+enum store_err rev_tree_verify(const struct block_range *range) MUST_USE;
 
 #endif

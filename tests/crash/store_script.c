@@ -332,15 +332,15 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     int64_t compact_revision = s->steps[step].state.compact_revision;
     size_t count = 0;
     size_t held_count = 0;
-    struct key_tree_cursor *cursor;
+    struct key_index_cursor *cursor;
     struct kv_record record;
     bool found;
     bool ok = true;
     enum store_err err =
-        key_tree_cursor_open(txn, dbi, s->steps[step].state.revision, true, &cursor);
+        key_index_cursor_open(txn, dbi, s->steps[step].state.revision, true, &cursor);
     if (err != STORE_OK)
         return error_set(error, "could not read the key tree: %s", store_strerror(err));
-    err = key_tree_cursor_seek(cursor, slice_of(NULL, 0), &record, &found);
+    err = key_index_cursor_seek(cursor, slice_of(NULL, 0), &record, &found);
     while (err == STORE_OK && found && ok) {
         size_t i = 0;
         while (i < s->model.record_count && !record_equal(&record, &s->model.records[i]))
@@ -351,9 +351,9 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
              error_set(error, "the key tree references missing revision %ld", record.mod.main);
         count += is_held;
         if (ok)
-            err = key_tree_cursor_next(cursor, &record, &found);
+            err = key_index_cursor_next(cursor, &record, &found);
     }
-    key_tree_cursor_close(cursor);
+    key_index_cursor_close(cursor);
     for (size_t i = 0; i < s->model.record_count; i++)
         held_count += held[i];
     if (err != STORE_OK)

@@ -16,7 +16,7 @@
 #include "storage/store/fault_handler.h"
 #include "tests/sim/fault_internal.h"
 
-enum { TREES = 6, ROW_BYTES_MAX = 1 << 20, MAP_BYTES = 1 << 30 };
+enum { TREES = 7, ROW_BYTES_MAX = 1 << 20, MAP_BYTES = 1 << 30 };
 
 /* ---- the journal ---- */
 
@@ -163,7 +163,7 @@ static int row_flip_in(MDB_env *env, const char *tree, struct prng *rng)
 
 void fault_damage_row(struct sim_host *h, uint64_t tree_number, struct prng *rng)
 {
-    static const char *const trees[TREES] = { "rev", "key", "log", "meta", "count", "part" };
+    static const char *const trees[TREES] = { "rev", "key", "log", "meta", "count", "part", "index" };
     const char *tree = trees[tree_number % TREES];
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/db", h->store_path);

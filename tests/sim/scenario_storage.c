@@ -146,7 +146,7 @@ static void rows_hide(struct scenario_run *s, struct hidden_rows *h, size_t coun
     MDB_txn *txn;
     MDB_cursor *cursor;
     ASSERT(mdb_txn_begin(handles.env, NULL, 0, &txn) == MDB_SUCCESS);
-    ASSERT(mdb_cursor_open(txn, handles.key, &cursor) == MDB_SUCCESS);
+    ASSERT(mdb_cursor_open(txn, handles.key.delta, &cursor) == MDB_SUCCESS);
     for (size_t i = 0; i < h->count; i++)
         ASSERT(mdb_cursor_put(cursor, &h->rows[i].k, &h->rows[i].v, 0) == MDB_SUCCESS);
     h->count = count;

@@ -9,7 +9,7 @@
 struct counts_check {
     struct hash_seed seed;
     MDB_cursor *rows;
-    struct key_tree_cursor *keys;
+    struct key_index_cursor *keys;
     /* The current block at each level. */
     struct {
         struct count_row_key start;
@@ -69,11 +69,11 @@ static bool keys_check(struct counts_check *c)
     bool found;
     for (int level = 0; level < COUNT_TREE_LEVELS; level++)
         block_begin(c, level, slice_of(NULL, 0), COUNT_TREE_LEVELS - 1);
-    enum store_err err = key_tree_cursor_seek(c->keys, slice_of(NULL, 0), &record, &found);
+    enum store_err err = key_index_cursor_seek(c->keys, slice_of(NULL, 0), &record, &found);
     while (err == STORE_OK && found) {
         if (!record.tombstone && !key_add(c, record.key))
             return false;
-        err = key_tree_cursor_next(c->keys, &record, &found);
+        err = key_index_cursor_next(c->keys, &record, &found);
     }
     if (err != STORE_OK)
         return mismatch(c, "unreadable key tree", 0, (uint64_t)err, 0);
@@ -94,10 +94,10 @@ bool count_tree_is_valid(struct store *store, struct error *error)
     ASSERT(store_visible_get(store, txn, &visible) == STORE_OK);
     ASSERT(mdb_stat(txn, handles.count, &stat) == 0);
     ASSERT(mdb_cursor_open(txn, handles.count, &c.rows) == 0);
-    ASSERT(key_tree_cursor_open(txn, handles.key, visible.revision, false, &c.keys) == STORE_OK);
+    ASSERT(key_index_cursor_open(txn, handles.key, visible.revision, false, &c.keys) == STORE_OK);
     bool is_right = keys_check(&c) && (c.row_count == stat.ms_entries ||
                                        mismatch(&c, "rows", 0, stat.ms_entries, c.row_count));
-    key_tree_cursor_close(c.keys);
+    key_index_cursor_close(c.keys);
     mdb_cursor_close(c.rows);
     mdb_txn_abort(txn);
     return is_right;

@@ -229,7 +229,7 @@ static int record_order(const void *a, const void *b)
     return (*x)->mod.main > (*y)->mod.main ? -1 : (*x)->mod.main < (*y)->mod.main;
 }
 
-static void key_tree_expect(const struct store_model *m, MDB_txn *txn, MDB_dbi dbi,
+static void key_tree_expect(const struct store_model *m, MDB_txn *txn, struct key_index index,
                             int64_t revision)
 {
     size_t count = published_count(m, revision);
@@ -238,19 +238,19 @@ static void key_tree_expect(const struct store_model *m, MDB_txn *txn, MDB_dbi d
     for (size_t i = 0; i < count; i++)
         sorted[i] = &m->records[i];
     qsort(sorted, count, sizeof *sorted, record_order);
-    struct key_tree_cursor *cursor;
-    ASSERT(key_tree_cursor_open(txn, dbi, revision, true, &cursor) == STORE_OK);
+    struct key_index_cursor *cursor;
+    ASSERT(key_index_cursor_open(txn, index, revision, true, &cursor) == STORE_OK);
     struct kv_record record;
     bool found;
-    enum store_err err = key_tree_cursor_seek(cursor, slice_of(NULL, 0), &record, &found);
+    enum store_err err = key_index_cursor_seek(cursor, slice_of(NULL, 0), &record, &found);
     for (size_t i = 0; err == STORE_OK && found; i++) {
         ASSERT(i < count);
         record_expect(&record, sorted[i]);
-        err = key_tree_cursor_next(cursor, &record, &found);
+        err = key_index_cursor_next(cursor, &record, &found);
         ASSERT(found || i + 1 == count);
     }
     ASSERT(err == STORE_OK);
-    key_tree_cursor_close(cursor);
+    key_index_cursor_close(cursor);
     free(sorted);
 }
 

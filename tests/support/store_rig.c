@@ -11,7 +11,7 @@
 #include "storage/store/access.h"
 #include "storage/store/fault_handler.h"
 #include "storage/store/scrub.h"
-#include "storage/tree/rev.h"
+#include "storage/tree/rev_write.h"
 
 const struct cipher_keys store_rig_keys = { .count = 1 };
 
@@ -169,7 +169,9 @@ void store_rig_lose_record(struct store_rig *rig, int64_t revision)
     struct store_handles handles = store_handles(rig->store);
     MDB_txn *txn;
     ASSERT(mdb_txn_begin(handles.env, NULL, 0, &txn) == MDB_SUCCESS);
-    ASSERT(rev_tree_remove(txn, handles.rev, (struct kv_revision){ .main = revision }) == STORE_OK);
+    const struct kv_revision mod = { .main = revision };
+    size_t count, ranges;
+    ASSERT(rev_tree_remove(txn, handles.rev, &mod, 1, &count, &ranges) == STORE_OK);
     ASSERT(mdb_txn_commit(txn) == MDB_SUCCESS);
 }
 

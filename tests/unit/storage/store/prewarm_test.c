@@ -76,7 +76,7 @@ Test(store_prewarm, requests_all_data_once_and_no_holes)
 Test(store_prewarm, requests_exactly_the_pages_in_use)
 {
     uint8_t bits[] = { 0x03, 0xf0, 0xff, 0xa5, 0xff };
-    struct store_prewarm pass = { .free = { bits, 8 * sizeof bits }, .page_bytes = BLOCK_BYTES };
+    struct store_prewarm pass = { .free = { bits, 8 * sizeof bits } };
     fill(0, 50);
     while (!pass.is_complete)
         cr_assert_eq(store_prewarm_step(&pass, rig.path), 0);

@@ -237,11 +237,11 @@ static void counts_check(int times)
     MDB_txn *txn;
     cr_assert_eq(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn), 0);
     cr_assert_eq(mdb_cursor_open(txn, handles.count, &reader.rows), 0);
-    cr_assert_eq(key_tree_cursor_open(txn, handles.key, revision, false, &reader.keys), STORE_OK);
+    cr_assert_eq(key_index_cursor_open(txn, handles.key, revision, false, &reader.keys), STORE_OK);
     for (int i = 0; i < times; i++)
         count_check(&reader);
     mdb_cursor_close(reader.rows);
-    key_tree_cursor_close(reader.keys);
+    key_index_cursor_close(reader.keys);
     mdb_txn_abort(txn);
 }
 
