@@ -74,8 +74,8 @@ static enum store_err row_copy(struct transfer *t, MDB_dbi to_tree)
     struct slice key = slice_of_val(t->scan.key);
     struct slice row = slice_of_val(t->scan.row);
     uint8_t *to;
-    enum store_err err = store_writer_reserve(
-        w, key.size + max_u64(row.size, store_row_dirty_bytes(row.size)));
+    enum store_err err =
+        store_writer_reserve(w, key.size + max_u64(row.size, store_row_dirty_bytes(row.size)));
     if (err == STORE_OK)
         err = store_row_append(w->txn, to_tree, nullptr, key, row.size, &to);
     if (err != STORE_OK)

@@ -45,7 +45,7 @@ static enum store_err cursors_renew(struct kv_view *view)
         err = key_index_cursor_renew(view->keys, view->txn, view->published, false);
     else
         err = key_index_cursor_open(view->txn, view->kv->trees.key, view->published, false,
-                                   &view->keys);
+                                    &view->keys);
     if (err != STORE_OK)
         return err;
     int code = view->counts ? mdb_cursor_renew(view->txn, view->counts)

@@ -77,7 +77,7 @@ enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct
         err = key_index_cursor_renew(view->keys, view->txn, newest, every_version);
     else
         err = key_index_cursor_open(view->txn, view->kv->trees.key, newest, every_version,
-                                   &view->keys);
+                                    &view->keys);
     if (err != STORE_OK)
         return kv_err_of_store(err);
     if (!every_version)

@@ -196,7 +196,8 @@ static enum store_err table_row_find(struct snapshot_source *source, MDB_txn *tx
 
 /* Finds the record at the cursor. A long record started by the previous chunk is still in the
  * arena. */
-static enum store_err record_find(struct snapshot_source *source, struct kv_record *ret_record, bool *ret_found)
+static enum store_err record_find(struct snapshot_source *source, struct kv_record *ret_record,
+                                  bool *ret_found)
 {
     const struct cursor *at = &source->to;
     const struct kv_record *partial = &source->partial;
@@ -206,8 +207,8 @@ static enum store_err record_find(struct snapshot_source *source, struct kv_reco
         return STORE_OK;
     }
     row_drop(source);
-    enum store_err err = rev_cursor_seek(&source->records, at->mod, REV_WANT_STORED,
-                                              &source->arena, ret_record, ret_found);
+    enum store_err err = rev_cursor_seek(&source->records, at->mod, REV_WANT_STORED, &source->arena,
+                                         ret_record, ret_found);
     if (err != STORE_OK)
         return err;
     *ret_found = *ret_found && ret_record->mod.main <= source->state.revision;
@@ -251,7 +252,8 @@ static bool cursor_move(struct snapshot_source *source, const struct kv_record *
     return true;
 }
 
-/* Saves the next chunk from verifying the record again. The map is valid only until this one ends. */
+/* Saves the next chunk from verifying the record again. The map is valid only until this one ends.
+ */
 static enum store_err partial_keep(struct snapshot_source *source, struct kv_record record)
 {
     if (!source->to.tables_ended || source->partial.mod.main != 0)

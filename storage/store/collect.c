@@ -32,8 +32,8 @@ struct run {
 };
 
 /* Chooses the run that begins at `range` and gains the most. */
-static enum store_err run_choose(const struct store *s, MDB_cursor *cursor, struct block_range range,
-                                 struct run *ret_run)
+static enum store_err run_choose(const struct store *s, MDB_cursor *cursor,
+                                 struct block_range range, struct run *ret_run)
 {
     const int64_t percent = gain_percent[s->collect.effort];
     const uint64_t capacity = s->block_bytes - s->block_bytes / SLACK_SHARE;

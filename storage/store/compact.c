@@ -17,8 +17,8 @@
  *   1. Superseded versions are removed from the rev tree, oldest first. The changes themselves
  *      stay, so the next sweep finds them. Only reads below the compact revision could miss these
  *      rows, and there are none.
- *   2. They are removed from the key index. If the change is a tombstone that is also being removed,
- *      it leaves both in one transaction. */
+ *   2. They are removed from the key index. If the change is a tombstone that is also being
+ * removed, it leaves both in one transaction. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -54,7 +54,7 @@ struct store_sweep {
     size_t at;                      /* the phase's next item */
     size_t count;                   /* of its items; 0 while gathering */
     struct kv_revision next;        /* the first change not yet gathered */
-    int64_t gathered_to;           /* all changes up to this revision are gathered */
+    int64_t gathered_to;            /* all changes up to this revision are gathered */
     int64_t compact_revision;       /* as of the start; a later one needs a new sweep */
     struct change *changes;         /* by key, then newest first, once gathered */
     struct kv_revision *superseded; /* sorted, once all are found */
@@ -186,7 +186,9 @@ static bool is_same_key(const struct store_sweep *sweep, size_t a, size_t b)
  * successors were compacted. */
 static enum store_err find(struct store_writer *w, struct store_sweep *sweep, bool *ret_ended)
 {
-    enum store_err err = STORE_OK;
+    const struct key_index index = w->store->trees.key;
+    struct key_blocks blocks = { 0 };
+    enum store_err err = key_blocks_open(&blocks, w->txn, index.blocks);
     while (err == STORE_OK && step_continues(sweep)) {
         size_t at = sweep->at++;
         const struct change *change = &sweep->changes[at];
@@ -196,11 +198,12 @@ static enum store_err find(struct store_writer *w, struct store_sweep *sweep, bo
         if (found)
             before.mod = sweep->changes[at + 1].mod;
         else
-            err = key_index_get(w->txn, w->store->trees.key, change->key, change->mod.main - 1,
-                                &before, &found);
+            err = key_index_find(&blocks, index.delta, change->key, change->mod.main - 1, &before,
+                                 &found);
         if (err == STORE_OK && found)
             sweep->superseded[sweep->superseded_count++] = before.mod;
     }
+    key_blocks_close(&blocks);
     *ret_ended = sweep->at == sweep->count;
     if (*ret_ended)
         qsort(sweep->superseded, sweep->superseded_count, sizeof *sweep->superseded,
@@ -270,9 +273,10 @@ static enum store_err prune(struct store_writer *w, struct store_sweep *sweep, b
         return err;
     store_repack_on_removed(w->store, pruner.delta_count);
     uint64_t delta_rows = min_u64(pruner.delta_count, sweep->cost);
-    return store_writer_reserve(w, delta_rows * removal_cost(w, trees->key.delta, sweep->count) +
-                                       sweep->cost * removal_cost(w, trees->key.blocks, sweep->count) +
-                                       tombstones * removal_cost(w, trees->rev, sweep->count));
+    return store_writer_reserve(w,
+                                delta_rows * removal_cost(w, trees->key.delta, sweep->count) +
+                                    sweep->cost * removal_cost(w, trees->key.blocks, sweep->count) +
+                                    tombstones * removal_cost(w, trees->rev, sweep->count));
 }
 
 static enum store_err collect(struct store_writer *w, struct store_sweep *sweep, bool *ret_ended)
@@ -280,7 +284,8 @@ static enum store_err collect(struct store_writer *w, struct store_sweep *sweep,
     const struct store_collect *pass = &w->store->collect;
     enum store_err err = pass->is_pending ? store_collect_step(w, &sweep->cost) : STORE_OK;
     *ret_ended = !pass->is_pending;
-    sweep->at = *ret_ended ? sweep->count : max_u64(sweep->at, min_u64(pass->range_count, sweep->count));
+    sweep->at =
+        *ret_ended ? sweep->count : max_u64(sweep->at, min_u64(pass->range_count, sweep->count));
     return err;
 }
 
@@ -330,7 +335,8 @@ static void next_phase(struct store_writer *w, struct store_sweep *sweep,
     if (sweep->phase == PHASE_GATHER) {
         next_sweep(w, sweep);
     } else if (sweep->phase == PHASE_COLLECT) {
-        store_collect_begin(s, flush->lacks_disk_space ? STORE_COLLECT_THOROUGH : STORE_COLLECT_CHEAP);
+        store_collect_begin(s,
+                            flush->lacks_disk_space ? STORE_COLLECT_THOROUGH : STORE_COLLECT_CHEAP);
         sweep->count = range_count(w, s->trees.rev) + range_count(w, s->trees.key.blocks);
     } else {
         sweep->count = sweep->phase == PHASE_REMOVE ? sweep->superseded_count : sweep->change_count;

@@ -32,7 +32,8 @@ static enum store_err run_put(struct store_writer *w, const struct kv_record *re
     if (err != STORE_OK)
         return err;
     uint64_t leaves = records[0].key.size / KEY_TREE_SEGMENT_BYTES + !is_adjacent;
-    uint64_t adjacent_bytes = is_adjacent ? ROW_OVERHEAD_BYTES + store_row_dirty_bytes(row_bytes) : 0;
+    uint64_t adjacent_bytes =
+        is_adjacent ? ROW_OVERHEAD_BYTES + store_row_dirty_bytes(row_bytes) : 0;
     return store_writer_reserve(w, leaves * STORE_LEAF_DIRTY_BYTES + adjacent_bytes);
 }
 

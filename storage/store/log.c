@@ -123,8 +123,7 @@ enum store_err store_log_append(struct store_writer *w, const struct raft_entry 
 
 /* Removes up to TRIM_ROWS rows below keep_index from the start of the log. *ret_bytes is the amount
  * dirtied, or 0 if there were no such rows. */
-static int first_rows_remove(MDB_cursor *cursor, uint64_t keep_index,
-                             uint64_t *ret_bytes)
+static int first_rows_remove(MDB_cursor *cursor, uint64_t keep_index, uint64_t *ret_bytes)
 {
     MDB_val k;
     MDB_val v;

@@ -79,8 +79,8 @@ static void holes_punch(struct store *s, const struct free_pages *pages, struct 
         uint64_t count = run_next(pages, &at);
         if (count == 0)
             return;
-        if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(at * STORE_PAGE_BYTES),
-                      (off_t)(count * STORE_PAGE_BYTES)) != 0) {
+        if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                      (off_t)(at * STORE_PAGE_BYTES), (off_t)(count * STORE_PAGE_BYTES)) != 0) {
             flush->reclaim_errno = errno;
             s->lacks_holes = errno == EOPNOTSUPP;
             return;

@@ -1,7 +1,7 @@
-/* Repacking is an endless pass over the trees of small rows, which rewrites the ranges whose leaves are sparse
- * (tree/pack.h). It advances only by the rows that it is owed. Each row that is removed adds a few
- * to that debt, so a pass completes before more than a small share of the rows has gone, and a
- * store without deletions is never scanned. The position lives only in memory. */
+/* Repacking is an endless pass over the trees of small rows, which rewrites the ranges whose leaves
+ * are sparse (tree/pack.h). It advances only by the rows that it is owed. Each row that is removed
+ * adds a few to that debt, so a pass completes before more than a small share of the rows has gone,
+ * and a store without deletions is never scanned. The position lives only in memory. */
 #include "storage/store/write.h"
 
 enum {
@@ -72,8 +72,7 @@ static enum store_err step(struct store_writer *w, MDB_txn *reader, uint64_t *co
         pack_measure(cursor, s->map, &r->next,
                      pages_max < RANGE_PAGES_MAX ? pages_max : RANGE_PAGES_MAX, &range);
     /* The range's first and last leaves are shared, so one page is no gain. */
-    if (err == STORE_OK &&
-        100 * (range.packed_pages + 1) < (100 - gain_percent) * range.pages) {
+    if (err == STORE_OK && 100 * (range.packed_pages + 1) < (100 - gain_percent) * range.pages) {
         err = range_rewrite(w, cursor, &range);
         *cost += COST_WRITE * range.packed_pages;
     }

@@ -82,7 +82,7 @@ static enum store_err predecessor_check(struct step *t, const struct kv_record *
     struct kv_record before;
     bool found;
     enum store_err err = key_index_get(t->txn, t->store->trees.key, record->key,
-                                      record->mod.main - 1, &before, &found);
+                                       record->mod.main - 1, &before, &found);
     return err == STORE_OK && found ? version_check(t, &before) : err;
 }
 
@@ -111,7 +111,8 @@ static enum store_err records_verify(struct step *t)
     while (err == STORE_OK && row_begin(t)) {
         struct kv_record record;
         bool found;
-        err = rev_cursor_seek(&t->records, scrub->record, REV_WANT_RECORD, &t->arena, &record, &found);
+        err = rev_cursor_seek(&t->records, scrub->record, REV_WANT_RECORD, &t->arena, &record,
+                              &found);
         if (err == STORE_OK && (!found || record.mod.main > scrub->end_revision))
             return phase_end(scrub);
         if (err == STORE_OK)
@@ -165,7 +166,8 @@ static enum store_err keys_verify(struct step *t)
     bool found = false;
     enum store_err err = rev_cursor_open(&t->versions, t->txn, t->store->trees.rev);
     if (err == STORE_OK)
-        err = key_index_cursor_open(t->txn, t->store->trees.key, t->state.revision, false, &t->keys);
+        err =
+            key_index_cursor_open(t->txn, t->store->trees.key, t->state.revision, false, &t->keys);
     if (err == STORE_OK)
         err = key_index_cursor_seek(t->keys, position(t->scrub), &record, &found);
     while (err == STORE_OK && found && row_begin(t)) {

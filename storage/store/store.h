@@ -167,7 +167,8 @@ bool store_is_append_only(const struct store *s);
  * example because a key is damaged. Blocks; call it before the store is used. */
 enum store_err store_counts_rebuild(struct store *s) MUST_USE;
 
-/* Returns whether a flush would collect blocks, repack leaves or reclaim free pages. Event loop only. */
+/* Returns whether a flush would collect blocks, repack leaves or reclaim free pages. Event loop
+ * only. */
 bool store_wants_cleanup(const struct store *s);
 
 /* Returns the state published by the last completed flush, valid until the next one completes.

@@ -81,8 +81,9 @@ struct store_usage store_usage_measure(struct store *s)
     uint64_t log_bytes = log_pages * STORE_PAGE_BYTES;
     uint64_t in_use_bytes = held_bytes - log_bytes - rev_waste - key_waste;
     return (struct store_usage){
-        .file_bytes = s->lacks_holes ? in_use_bytes
-                                     : disk_bytes(s, pages * STORE_PAGE_BYTES, held_bytes) - log_bytes - slack,
+        .file_bytes = s->lacks_holes
+                          ? in_use_bytes
+                          : disk_bytes(s, pages * STORE_PAGE_BYTES, held_bytes) - log_bytes - slack,
         .in_use_bytes = in_use_bytes,
         .log_bytes = log_bytes,
         .key_tree_bytes = key_pages * STORE_PAGE_BYTES - key_waste,

@@ -112,7 +112,7 @@ struct store_writer {
     struct store_state publish;  /* the state in the next commit's meta row */
     uint64_t dirty_bytes;        /* of the open transaction, estimated */
     struct key_tree_writer delta; /* in the open transaction */
-    struct rev_writer *revs; /* likewise; NULL: closed */
+    struct rev_writer *revs;      /* likewise; NULL: closed */
     uint64_t added_weight;       /* of the records written so far (store_record_weight) */
     uint64_t cleanup_end_us;     /* deadline for compaction and cleanup */
 };
@@ -165,18 +165,18 @@ struct store_count_deltas {
     size_t capacity;
 };
 
-/* Writes a memtable's records to the key index, and adds them to `deltas`. `revision` is about to be
- * published. */
+/* Writes a memtable's records to the key index, and adds them to `deltas`. `revision` is about to
+ * be published. */
 enum store_err store_keys_flush(struct store_writer *w, const struct memtable *memtable,
                                 int64_t revision, struct store_count_deltas *deltas) MUST_USE;
 
-/* Appends a snapshot's records to the key index. They must be ordered by key, and then newest first.
- * Values are not needed. */
+/* Appends a snapshot's records to the key index. They must be ordered by key, and then newest
+ * first. Values are not needed. */
 enum store_err store_keys_load(struct store_writer *w, const struct kv_record *records,
                                size_t count) MUST_USE;
 
-/* Appends a record to the rev tree (rev_writer_put). The tree cannot be read until the next commit or
- * store_revs_end. */
+/* Appends a record to the rev tree (rev_writer_put). The tree cannot be read until the next commit
+ * or store_revs_end. */
 enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record) MUST_USE;
 enum store_err store_revs_end(struct store_writer *w) MUST_USE;
 

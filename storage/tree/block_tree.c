@@ -98,8 +98,9 @@ void block_draft_on_removed(struct block_draft *draft, size_t bytes)
 static uint32_t row_check(const MDB_val *key, const MDB_val *row)
 {
     const uint8_t *bytes = row->mv_data;
-    return (uint32_t)checksum(slice_of(bytes + CHECK_BYTES, row->mv_size - CHECK_BYTES),
-                              checksum(key_tree_slice(key), 0));
+    /* A long input is hashed faster without a seed. */
+    uint64_t sum = checksum(slice_of(bytes + CHECK_BYTES, row->mv_size - CHECK_BYTES), 0);
+    return (uint32_t)checksum(key_tree_slice(key), sum);
 }
 
 /* Every search has a result, so a missing row is damage. */

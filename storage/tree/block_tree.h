@@ -12,8 +12,8 @@
  *              size of `after` (2) | after | the owner's part
  *   key 0 (1): check (4) | the live bytes of all ranges (8)
  * Numbers are little-endian, and a check covers the row's key and the rest of the row. A summary
- * states both of its bounds, so a search that damage has misled, or whose rows it has hidden, fails.
- * The ID seeds the checksums within the block, which ties that to its summary.
+ * states both of its bounds, so a search that damage has misled, or whose rows it has hidden,
+ * fails. The ID seeds the checksums within the block, which ties that to its summary.
  *
  * Internal to storage/. Thread: that of the transaction. Errors: store_err. */
 #ifndef STORAGE_TREE_BLOCK_TREE_H

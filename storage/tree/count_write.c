@@ -122,7 +122,7 @@ static enum store_err walk_to(struct count_tree_writer *w, struct slice key, uin
     enum store_err err = STORE_OK;
     if (!walk->has_begun)
         err = key_index_cursor_seek(w->old_keys, boundary_slice(&walk->from), &walk->record,
-                                   &walk->found);
+                                    &walk->found);
     walk->has_begun = true;
     while (err == STORE_OK && walk->found && walk->visited < count_max &&
            slice_compare(walk->record.key, key) < 0) {
@@ -137,8 +137,8 @@ static enum store_err walk_find_total(struct count_tree_writer *w)
 {
     struct count_walk *walk = &w->walk;
     const struct count_block *block = &w->blocks[0];
-    enum store_err err =
-        key_index_cursor_seek(w->old_keys, boundary_slice(&walk->from), &walk->record, &walk->found);
+    enum store_err err = key_index_cursor_seek(w->old_keys, boundary_slice(&walk->from),
+                                               &walk->record, &walk->found);
     walk->total = 0;
     while (err == STORE_OK && walk->found && block_covers(block, walk->record.key)) {
         walk->total += !walk->record.tombstone;

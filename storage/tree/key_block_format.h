@@ -18,7 +18,7 @@ enum : uint32_t {
 /* `group` counts from the start of the block. */
 static inline uint32_t key_block_check(struct slice rows, uint64_t id, uint32_t group)
 {
-    return (uint32_t)checksum(rows, id + group);
+    return (uint32_t)checksum_u64(checksum(rows, 0), id + group);
 }
 
 #endif

@@ -14,22 +14,30 @@ enum store_err key_index_open(MDB_txn *txn, unsigned flags, struct key_index *re
     return err == STORE_OK ? block_tree_open(txn, "index", flags, &ret_index->blocks) : err;
 }
 
+enum store_err key_index_find(struct key_blocks *blocks, MDB_dbi delta, struct slice key,
+                              int64_t revision, struct kv_record *ret_record, bool *ret_found)
+{
+    MDB_txn *txn = mdb_cursor_txn(blocks->rows);
+    enum store_err err = key_tree_get(txn, delta, key, revision, ret_record, ret_found);
+    if (err != STORE_OK || key.size > KEY_BLOCK_KEY_BYTES_MAX)
+        return err;
+    err = key_blocks_seek(blocks, key, revision);
+    if (err != STORE_OK || !key_blocks_is_at(blocks, key) ||
+        (*ret_found && ret_record->mod.main >= blocks->reader.row.revision))
+        return err;
+    err = key_blocks_record(blocks, ret_record);
+    ret_record->key = key;
+    *ret_found = true;
+    return err;
+}
+
 enum store_err key_index_get(MDB_txn *txn, struct key_index index, struct slice key,
                              int64_t revision, struct kv_record *ret_record, bool *ret_found)
 {
-    enum store_err err = key_tree_get(txn, index.delta, key, revision, ret_record, ret_found);
-    if (err != STORE_OK || key.size > KEY_BLOCK_KEY_BYTES_MAX)
-        return err;
     struct key_blocks blocks = {};
-    err = key_blocks_open(&blocks, txn, index.blocks);
+    enum store_err err = key_blocks_open(&blocks, txn, index.blocks);
     if (err == STORE_OK)
-        err = key_blocks_seek(&blocks, key, revision);
-    if (err == STORE_OK && key_blocks_is_at(&blocks, key) &&
-        (!*ret_found || blocks.reader.row.revision > ret_record->mod.main)) {
-        err = key_blocks_record(&blocks, ret_record);
-        ret_record->key = key;
-        *ret_found = true;
-    }
+        err = key_index_find(&blocks, index.delta, key, revision, ret_record, ret_found);
     key_blocks_close(&blocks);
     return err;
 }
@@ -117,7 +125,8 @@ static struct slice key_left(const struct key_index_cursor *c)
     return slice_of(c->key, c->key_bytes);
 }
 
-/* Leaves the current row, for the first of its key at or below the revision, or for the next key. */
+/* Leaves the current row, for the first of its key at or below the revision, or for the next key.
+ */
 static enum store_err versions_skip(struct key_index_cursor *c, int64_t revision)
 {
     const struct key_row *row = &c->blocks.reader.row;

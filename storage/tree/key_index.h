@@ -1,4 +1,5 @@
-/* key_index.h: reads the key index: (user key, revision descending) -> the record without its value.
+/* key_index.h: reads the key index: (user key, revision descending) -> the record without its
+ * value.
  *
  * Most rows are in blocks (key_block.h), which are cheap to read but are rewritten as a whole. So
  * new rows go to the *delta*, the key tree of key.h, until their block has enough of them
@@ -19,7 +20,14 @@ struct key_index {
 /* Each process must call this before using the database. With MDB_CREATE, the index must be new. */
 enum store_err key_index_open(MDB_txn *txn, unsigned flags, struct key_index *ret_index) MUST_USE;
 
-/* These have the contracts of their namesakes in key.h. */
+struct key_blocks;
+
+/* key_index_get with an open cursor on the blocks, which is cheaper for many keys in order. */
+enum store_err key_index_find(struct key_blocks *blocks, MDB_dbi delta, struct slice key,
+                              int64_t revision, struct kv_record *ret_record, bool *ret_found)
+    MUST_USE;
+
+/* The rest have the contracts of their namesakes in key.h. */
 enum store_err key_index_get(MDB_txn *txn, struct key_index index, struct slice key,
                              int64_t revision, struct kv_record *ret_record, bool *ret_found)
     MUST_USE;

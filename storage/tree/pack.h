@@ -28,13 +28,15 @@ struct pack_range {
     uint64_t packed_pages; /* the same after pack_rewrite */
 };
 
-/* Measures the rows from `from` onwards that would fill pages_max pages. `map` is the start of LMDB's map. If it is NULL, or if the reader's transaction has
- * changed the range, `pages` may be too high. */
+/* Measures the rows from `from` onwards that would fill pages_max pages. `map` is the start of
+ * LMDB's map. If it is NULL, or if the reader's transaction has changed the range, `pages` may be
+ * too high. */
 enum store_err pack_measure(MDB_cursor *reader, const void *map, const struct pack_key *from,
                             uint64_t pages_max, struct pack_range *ret_range) MUST_USE;
 
 /* Rewrites the range in `txn`, in which it must have the same rows as for `reader`. The reader may
  * belong to `txn`. Holds a copy of the rows meanwhile. */
-enum store_err pack_rewrite(MDB_cursor *reader, MDB_txn *txn, const struct pack_range *range) MUST_USE;
+enum store_err pack_rewrite(MDB_cursor *reader, MDB_txn *txn, const struct pack_range *range)
+    MUST_USE;
 
 #endif

@@ -1,10 +1,10 @@
 /* rev_record.h: the bytes of a whole record, as the rev tree stores them.
  *
  *   plain:       header (record_row.h, 14 to 48 bytes, with the key size) | key | value
- *   compressed:  5 (1) | frame size (4, LE) | key check (4, LE) | header | key | the value as a zstd
- *                frame (compress.h). The key check covers the revision, the header and the key.
- * In an encrypted store, these bytes form one ciphertext (storage/disk/cipher.h), preceded by its
- * size (4, LE). The associated data is the revision (8, BE), the sub-revision (4, BE) and 4 zeros.
+ *   compressed:  5 (1) | frame size (4, LE) | key check (4, LE) | header | key | the value as a
+ * zstd frame (compress.h). The key check covers the revision, the header and the key. In an
+ * encrypted store, these bytes form one ciphertext (storage/disk/cipher.h), preceded by its size
+ * (4, LE). The associated data is the revision (8, BE), the sub-revision (4, BE) and 4 zeros.
  *
  * Internal to storage/. Thread: that of the transaction, which supplies the cipher.
  * Errors: store_err. Damage and a newer format look alike here; the meta row distinguishes them. */

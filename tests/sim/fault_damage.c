@@ -163,7 +163,9 @@ static int row_flip_in(MDB_env *env, const char *tree, struct prng *rng)
 
 void fault_damage_row(struct sim_host *h, uint64_t tree_number, struct prng *rng)
 {
-    static const char *const trees[TREES] = { "rev", "key", "log", "meta", "count", "part", "index" };
+    static const char *const trees[TREES] = {
+        "rev", "key", "log", "meta", "count", "part", "index"
+    };
     const char *tree = trees[tree_number % TREES];
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/db", h->store_path);
