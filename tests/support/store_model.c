@@ -243,6 +243,7 @@ static void key_tree_expect(const struct store_model *m, MDB_txn *txn, struct ke
     struct kv_record record;
     bool found;
     enum store_err err = key_index_cursor_seek(cursor, slice_of(NULL, 0), &record, &found);
+    ASSERT(found == (count > 0));
     for (size_t i = 0; err == STORE_OK && found; i++) {
         ASSERT(i < count);
         record_expect(&record, sorted[i]);

@@ -11,6 +11,7 @@
 #include "storage/store/access.h"
 #include "storage/store/fault_handler.h"
 #include "storage/store/scrub.h"
+#include "storage/tree/page_size.h"
 #include "storage/tree/rev_write.h"
 
 const struct cipher_keys store_rig_keys = { .count = 1 };
@@ -175,6 +176,33 @@ void store_rig_lose_record(struct store_rig *rig, int64_t revision)
     ASSERT(mdb_txn_commit(txn) == MDB_SUCCESS);
 }
 
+static const uint8_t *map_find(struct store_rig *rig, int *ret_fd)
+{
+    const void *map;
+    size_t map_bytes;
+    ASSERT(mdb_env_get_fd(store_handles(rig->store).env, ret_fd) == MDB_SUCCESS);
+    ASSERT(store_fault_handler_find_map(*ret_fd, STORE_PAGE_BYTES, &map, &map_bytes));
+    return map;
+}
+
+void store_rig_flip_record(struct store_rig *rig, struct kv_revision mod, size_t offset)
+{
+    struct store_handles handles = store_handles(rig->store);
+    struct rev_cursor cursor = {};
+    struct rev_piece piece;
+    MDB_txn *txn;
+    int fd;
+    const uint8_t *map = map_find(rig, &fd);
+    ASSERT(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn) == MDB_SUCCESS);
+    ASSERT(rev_cursor_open(&cursor, txn, handles.rev) == STORE_OK);
+    ASSERT(rev_cursor_find(&cursor, mod, &piece) == STORE_OK);
+    const uint8_t *at = piece.bytes.data + offset % piece.bytes.size;
+    uint8_t flipped = *at ^ 0x20;
+    ASSERT(pwrite(fd, &flipped, 1, at - map) == 1);
+    rev_cursor_close(&cursor);
+    mdb_txn_abort(txn);
+}
+
 /* Returns the offset in the file of the leaf that holds the tree's middle row. */
 static off_t leaf_find(struct store_rig *rig, MDB_dbi tree, int *ret_fd, struct slice *ret_page)
 {
@@ -183,17 +211,14 @@ static off_t leaf_find(struct store_rig *rig, MDB_dbi tree, int *ret_fd, struct 
     MDB_cursor *cursor;
     MDB_stat stat;
     MDB_val key;
-    const void *map;
-    size_t map_bytes;
-    ASSERT(mdb_env_get_fd(env, ret_fd) == MDB_SUCCESS && mdb_env_stat(env, &stat) == MDB_SUCCESS);
-    ASSERT(store_fault_handler_find_map(*ret_fd, stat.ms_psize, &map, &map_bytes));
+    const uint8_t *map = map_find(rig, ret_fd);
     ASSERT(mdb_txn_begin(env, NULL, MDB_RDONLY, &txn) == MDB_SUCCESS);
     ASSERT(mdb_cursor_open(txn, tree, &cursor) == MDB_SUCCESS);
     ASSERT(mdb_stat(txn, tree, &stat) == MDB_SUCCESS);
     for (size_t i = 0; i <= stat.ms_entries / 2; i++)
         ASSERT(mdb_cursor_get(cursor, &key, NULL, MDB_NEXT) == MDB_SUCCESS);
     size_t offset = ((uintptr_t)key.mv_data - (uintptr_t)map) / stat.ms_psize * stat.ms_psize;
-    *ret_page = slice_of((const uint8_t *)map + offset, stat.ms_psize);
+    *ret_page = slice_of(map + offset, stat.ms_psize);
     mdb_cursor_close(cursor);
     mdb_txn_abort(txn);
     return (off_t)offset;

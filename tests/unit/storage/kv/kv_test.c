@@ -526,7 +526,7 @@ Test(kv, damaged_rows_are_reported)
     cr_assert(kv_rig_freeze(&r, 2));
     kv_rig_publish(&r, 2, 0);
     kv_rig_drop_flushed(&r);
-    damage_last_row(&r, r.kv->trees.rev, 1);
+    store_rig_flip_record(&r.store, (struct kv_revision){ .main = 2 }, 17); /* in the value */
     struct kv_view *view;
     struct kv_cursor *c;
     struct kv_record got;
@@ -544,7 +544,7 @@ Test(kv, damaged_rows_are_reported)
     cr_assert_eq(kv_batch_load(view, &r.arena, &batch), KV_E_CORRUPT);
     kv_cursor_close(c);
     kv_view_close(view);
-    damage_last_row(&r, r.kv->trees.key, 8);
+    damage_last_row(&r, r.kv->trees.key.delta, 8);
     cr_assert_eq(kv_view_open(r.kv, &view), KV_OK);
     uint64_t hash;
     cr_assert_eq(kv_view_get(view, a, 2, false, &r.arena, &got, &found), KV_E_CORRUPT);
@@ -592,7 +592,7 @@ Test(kv, mismatched_key_and_rev_rows_are_corruption)
     struct key_tree_writer writer;
     size_t row_bytes;
     bool is_adjacent;
-    cr_assert_eq(key_tree_writer_open(&writer, txn, r.kv->trees.key), STORE_OK);
+    cr_assert_eq(key_tree_writer_open(&writer, txn, r.kv->trees.key.delta), STORE_OK);
     cr_assert_eq(key_tree_put(&writer, &got, 1, &next_layer_id, &row_bytes, &is_adjacent),
                  STORE_OK);
     key_tree_writer_close(&writer);

@@ -7,7 +7,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/bytes.h"
+#include "storage/store/write.h"
 #include "storage/tree/rev.h"
 #include "tests/support/kv_rig.h"
 
@@ -17,13 +17,14 @@ static struct kv_rig rig;
 static struct kv_view *view;
 static struct kv_batch batch;
 static MDB_stat tree;
+static const void *map;
 static long major_faults;
 static bool is_requested[PAGES_MAX];
 static size_t requested_count;
 
 static size_t page_of(const void *address)
 {
-    return ((uintptr_t)address - (uintptr_t)rig.kv->trees.map) / tree.ms_psize;
+    return ((uintptr_t)address - (uintptr_t)map) / tree.ms_psize;
 }
 
 #ifdef __GLIBC__
@@ -43,7 +44,7 @@ int madvise(void *address, size_t size, int advice)
     if (advice != MADV_WILLNEED || view == NULL)
         return (int)syscall(SYS_madvise, address, size, advice);
     cr_assert_eq((uintptr_t)address % (unsigned)getpagesize(), 0);
-    const void *first = address > rig.kv->trees.map ? address : rig.kv->trees.map;
+    const void *first = address > map ? address : map;
     for (size_t page = page_of(first); page < page_of((char *)address + size); page++) {
         cr_assert_lt(page, PAGES_MAX);
         requested_count += !is_requested[page];
@@ -52,7 +53,7 @@ int madvise(void *address, size_t size, int advice)
     return 0;
 }
 
-/* Adjacent keys are far apart in `rev`. Records take one row, pieces, or overflow pages too. */
+/* Adjacent keys are far apart in `rev`. Records take from part of a page to several. */
 static void fill(void)
 {
     static const size_t sizes[] = { 100, 1500, 3000, 3900, 9000, 2500, 700 };
@@ -79,6 +80,7 @@ static void setup(void)
     struct kv_cursor *cursor;
     kv_rig_init(&rig);
     fill();
+    map = rig.store.store->map;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
     cr_assert_eq(mdb_stat(view->txn, rig.kv->trees.rev, &tree), 0);
     cr_assert_eq(kv_cursor_open(view, &range, &rig.arena, &cursor), KV_OK);
@@ -99,30 +101,32 @@ static void teardown(void)
 
 TestSuite(preload, .init = setup, .fini = teardown);
 
-static bool is_in_batch(const MDB_val *row_key)
+static void span_mark(bool *pages, struct slice span)
 {
-    for (size_t i = 0; i < batch.count; i++)
-        if ((uint64_t)batch.records[i].mod.main == get_be64(row_key->mv_data))
-            return true;
-    return false;
+    for (size_t page = page_of(span.data); page <= page_of(span.data + span.size - 1); page++)
+        pages[page] = true;
 }
 
 Test(preload, a_cold_batch_requests_the_pages_of_its_rows_and_no_others)
 {
     static bool is_needed[PAGES_MAX];
-    MDB_val key, row;
+    struct kv_revision mods[KV_BATCH_MAX];
+    for (size_t i = 0; i < KV_BATCH_MAX; i++)
+        mods[i] = batch.records[i].mod;
     major_faults++;
     cr_assert_eq(kv_batch_load(view, &rig.arena, &batch), KV_OK);
-    for (MDB_cursor_op op = MDB_FIRST; !mdb_cursor_get(view->values, &key, &row, op); op = MDB_NEXT)
-        if (is_in_batch(&key))
-            is_needed[page_of(key.mv_data)] = is_needed[page_of(row.mv_data)] = true;
+    for (size_t i = 0; i < KV_BATCH_MAX; i++) {
+        struct rev_piece piece;
+        cr_assert_eq(rev_cursor_find(&view->values, mods[i], &piece), STORE_OK);
+        span_mark(is_needed, piece.bytes);
+        span_mark(is_needed, slice_of(view->values.range.block.data, 1)); /* the index is short */
+    }
     size_t needed_count = 0;
     for (size_t page = 0; page < PAGES_MAX; page++) {
         cr_assert(is_requested[page] || !is_needed[page], "page %zu", page);
         needed_count += is_needed[page];
     }
-    size_t per_kernel_page = (size_t)getpagesize() / tree.ms_psize;
-    cr_assert_leq(requested_count, (needed_count + tree.ms_branch_pages) * per_kernel_page);
+    cr_assert_leq(requested_count, needed_count * (size_t)getpagesize() / tree.ms_psize);
 }
 
 Test(preload, a_warm_batch_requests_nothing)
@@ -131,23 +135,26 @@ Test(preload, a_warm_batch_requests_nothing)
     cr_assert_eq(requested_count, 0);
 }
 
-Test(preload, damaged_pages_never_lead_out_of_the_file)
+Test(preload, damaged_indexes_never_lead_out_of_the_file)
 {
-    enum { ROUNDS = 100, AT_FLAGS = 10 };
+    enum { ROUNDS = 100, INDEX_BYTES = 800 };
+    struct rev_cursor cursor = {};
     struct kv_revision mods[KV_BATCH_MAX];
     struct prng prng = prng_seeded(2);
     int fd;
     cr_assert_eq(mdb_env_get_fd(rig.kv->trees.env, &fd), 0);
     for (size_t i = 0; i < batch.count; i++)
         mods[i] = batch.records[i].mod;
+    cr_assert_eq(rev_cursor_open(&cursor, view->txn, rig.kv->trees.rev), STORE_OK);
     for (int round = 0; round < ROUNDS; round++) {
-        rev_tree_preload(view->txn, rig.kv->trees.map, mods, batch.count);
+        rev_cursor_preload(&cursor, mods, batch.count);
         cr_assert_gt(requested_count, 0);
         for (size_t page = 0; page < PAGES_MAX; page++) {
             uint64_t noise = prng_next(&prng);
-            size_t at = AT_FLAGS + prng_below(&prng, round % 4 ? tree.ms_psize - 32 : 200);
+            size_t at = BLOCK_TREE_HEADER_BYTES + prng_below(&prng, INDEX_BYTES);
             if (is_requested[page])
                 cr_assert_eq(pwrite(fd, &noise, 8, (off_t)(page * tree.ms_psize + at)), 8);
         }
     }
+    rev_cursor_close(&cursor);
 }

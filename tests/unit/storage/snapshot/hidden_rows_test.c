@@ -2,27 +2,30 @@
 #include <criterion/criterion.h>
 #include <unistd.h>
 
+#include "storage/kv/kv.h"
 #include "storage/snapshot/export.h"
 #include "storage/store/fault_handler.h"
 #include "storage/store/scrub.h"
 #include "storage/store/write.h"
-#include "storage/tree/rev.h"
 #include "tests/support/snapshot_rig.h"
 #include "tests/support/store_model.h"
 
 static struct store_rig rig;
 static struct store_model model;
 
-/* Every change is a record of one row, and all but the last are superseded. */
+/* All changes but the last are superseded. The blocks are small, so that both trees have
+ * several, and the summaries of the records fill several leaves. */
 static void setup(void)
 {
     store_rig_init(&rig);
+    rig.options.dirty_bytes_max = STORE_DIRTY_BYTES_MIN;
     store_model_init(&model, 7);
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     model.value_bytes_max = 100;
     for (int i = 0; i < 200; i++) {
-        store_model_put(&model, memtable, slice_of_text("key"));
+        for (int puts = 0; puts < 4; puts++)
+            store_model_put(&model, memtable, slice_of_text("key"));
         rows_model_change(&model.rows, memtable, 1);
     }
     struct raft_entry entry = store_rig_entry((struct raft_pos){ .term = 1, .index = 1 }, 40);
@@ -98,19 +101,96 @@ Test(hidden_rows, in_the_history_are_detected)
     hidden_row_expect(rig.store->trees.rev);
 }
 
+/* Deletes the nth row, which to a search is the same as a page that hides it, or puts it back.
+ * Returns false if the tree has no such row. */
+static bool row_toggle(MDB_dbi tree, size_t nth, bool hides)
+{
+    static uint8_t key_bytes[PACK_KEY_BYTES_MAX];
+    static uint8_t row_bytes[BLOCK_TREE_BYTES_MIN];
+    static MDB_val key;
+    static MDB_val row;
+    MDB_txn *txn;
+    MDB_cursor *cursor;
+    int rc = MDB_SUCCESS;
+    cr_assert_eq(mdb_txn_begin(rig.store->env, nullptr, 0, &txn), MDB_SUCCESS);
+    cr_assert_eq(mdb_cursor_open(txn, tree, &cursor), MDB_SUCCESS);
+    for (size_t i = 0; hides && i <= nth && rc == MDB_SUCCESS; i++)
+        rc = mdb_cursor_get(cursor, &key, &row, MDB_NEXT);
+    if (rc == MDB_SUCCESS && hides) {
+        key.mv_data = memcpy(key_bytes, key.mv_data, key.mv_size);
+        row.mv_data = memcpy(row_bytes, row.mv_data, row.mv_size);
+        cr_assert_eq(mdb_cursor_del(cursor, 0), MDB_SUCCESS);
+    } else if (rc == MDB_SUCCESS) {
+        cr_assert_eq(mdb_put(txn, tree, &key, &row, MDB_NOOVERWRITE), MDB_SUCCESS);
+    }
+    cr_assert_eq(mdb_txn_commit(txn), MDB_SUCCESS);
+    return rc == MDB_SUCCESS;
+}
+
+/* Returns how many reads of a version fail. The others must be right. */
+static size_t failed_read_count(void)
+{
+    struct kv *kv;
+    struct kv_view *view;
+    struct arena arena;
+    size_t count = 0;
+    arena_init(&arena, 1 << 20);
+    cr_assert_eq(kv_open(&kv, rig.store, 1), KV_OK);
+    cr_assert_eq(kv_view_open(kv, &view), KV_OK);
+    for (size_t i = 0; i < model.record_count; i++) {
+        const struct kv_record *want = &model.records[i];
+        struct kv_record got;
+        bool found;
+        enum kv_err err = kv_view_get(view, want->key, want->mod.main, true, &arena, &got, &found);
+        cr_assert(err == KV_E_CORRUPT || (err == KV_OK && found && got.checksum == want->checksum));
+        count += err != KV_OK;
+    }
+    kv_view_close(view);
+    kv_close(kv);
+    arena_done(&arena);
+    return count;
+}
+
+/* Hides each summary and each block in turn. Row 0 is the tree's total. */
+static void hidden_blocks_expect(bool is_in_keys)
+{
+    size_t nth = 1;
+    for (;; nth++) {
+        MDB_dbi tree = is_in_keys ? rig.store->trees.key.blocks : rig.store->trees.rev;
+        cr_assert(scrub_all() == STORE_OK && failed_read_count() == 0);
+        if (!row_toggle(tree, nth, true))
+            break;
+        cr_assert_gt(failed_read_count(), 0, "row %zu", nth);
+        cr_assert_eq(scrub_all(), STORE_E_CORRUPT, "row %zu", nth);
+        if (!is_in_keys) { /* copies are made from the records alone */
+            cr_assert_eq(export_all(), SNAPSHOT_E_CORRUPT, "row %zu", nth);
+            cr_assert_eq(send_all(), SNAPSHOT_E_CORRUPT, "row %zu", nth);
+        }
+        row_toggle(tree, nth, false);
+        store_rig_reopen(&rig);
+    }
+    cr_assert_gt(nth, 4, "the tree must have several blocks");
+}
+
+Test(hidden_rows, every_summary_and_block_of_the_history_is_missed)
+{
+    hidden_blocks_expect(false);
+}
+
+Test(hidden_rows, every_summary_and_block_of_the_key_index_is_missed)
+{
+    hidden_blocks_expect(true);
+}
+
 Test(hidden_rows, in_a_table_are_detected)
 {
     hidden_row_expect(rig.store->trees.table);
 }
 
-/* The tree's row count is right, so only the key's history shows the gap. */
+/* The tree is intact, so only the key's history shows the gap. */
 Test(hidden_rows, a_missing_version_is_detected)
 {
-    MDB_txn *txn;
-    const struct kv_revision missing = { .main = model.revision / 2 };
-    cr_assert_eq(mdb_txn_begin(rig.store->env, NULL, 0, &txn), MDB_SUCCESS);
-    cr_assert_eq(rev_tree_remove(txn, rig.store->trees.rev, missing), STORE_OK);
-    cr_assert_eq(mdb_txn_commit(txn), MDB_SUCCESS);
+    store_rig_lose_record(&rig, model.revision / 2);
     cr_assert_eq(scrub_all(), STORE_E_CORRUPT);
 }
 

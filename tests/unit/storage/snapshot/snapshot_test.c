@@ -152,16 +152,17 @@ static void flush_keys(uint32_t count, struct slice value)
     flush_memtable(memtable);
 }
 
-/* Rewriting the tree would leave its old pages free. */
+/* Rewriting the tree would leave all its old pages free. Appending rewrites only the last block. */
 Test(snapshot, key_tree_is_written_once)
 {
     flush_keys(30000, slice_of_text("v"));
+    to.options.dirty_bytes_max = 1 << 20; /* the blocks must be small, like the tree */
     struct snapshot_sink *sink = snapshot_rig_sink(&to, 256 << 10);
     snapshot_rig_copy(snapshot_rig_source(&from, 100000), sink);
     cr_assert_eq(store_switch(snapshot_rig_dir(&to)), STORE_OK);
     cr_assert_eq(store_rig_open(&to), STORE_OK);
     struct store_usage usage = store_usage(to.store);
-    cr_assert_lt(usage.file_bytes, usage.in_use_bytes + 64 * to.store->page_bytes);
+    cr_assert_lt(usage.file_bytes, usage.in_use_bytes + usage.key_tree_bytes / 2);
     cr_assert_eq(store_rig_scrub(to.store), STORE_OK);
     cr_assert_eq(to.state.tombstone_bytes, store_published(from.store)->tombstone_bytes);
 }
@@ -483,37 +484,15 @@ Test(snapshot, send_window_is_bounded)
 
 /* ---- damage ---- */
 
-/* Flips a bit in a row of the rev tree, in its own transaction. */
-static void row_damage(struct store_rig *rig, int nth, size_t at)
-{
-    MDB_txn *txn;
-    MDB_cursor *cursor;
-    MDB_val key;
-    MDB_val row;
-    cr_assert_eq(mdb_txn_begin(rig->store->env, NULL, 0, &txn), 0);
-    cr_assert_eq(mdb_cursor_open(txn, rig->store->trees.rev, &cursor), 0);
-    cr_assert_eq(mdb_cursor_get(cursor, &key, &row, MDB_FIRST), 0);
-    for (int i = 0; i < nth; i++)
-        cr_assert_eq(mdb_cursor_get(cursor, &key, &row, MDB_NEXT), 0);
-    uint8_t bytes[4096];
-    size_t size = row.mv_size;
-    memcpy(bytes, row.mv_data, size);
-    bytes[at % size] ^= 0x20;
-    row = (MDB_val){ .mv_size = size, .mv_data = bytes };
-    cr_assert_eq(mdb_cursor_put(cursor, &key, &row, MDB_CURRENT), 0);
-    mdb_cursor_close(cursor);
-    cr_assert_eq(mdb_txn_commit(txn), 0);
-}
-
 Test(snapshot, damaged_row_fails_the_read)
 {
     flush(40);
     for (size_t at = 0; at < 60; at++) {
-        row_damage(&from, 7, at);
+        store_rig_flip_record(&from, model.records[7].mod, at);
         struct snapshot_source *source = snapshot_rig_source(&from, SNAPSHOT_ROW_BYTES_MAX);
         cr_assert_eq(snapshot_rig_read(source, 0).err, SNAPSHOT_E_CORRUPT, "byte %zu", at);
         snapshot_source_close(source);
-        row_damage(&from, 7, at);
+        store_rig_flip_record(&from, model.records[7].mod, at);
     }
 }
 
@@ -525,11 +504,11 @@ Test(snapshot, damaged_frame_fails_the_read)
         value[i] = (uint8_t)prng_next(&model.prng);
     flush_keys(1, slice_of(value, sizeof value));
     for (size_t at = 200; at < 220; at++) {
-        row_damage(&from, 0, at);
+        store_rig_flip_record(&from, (struct kv_revision){ .main = model.revision }, at);
         struct snapshot_source *source = snapshot_rig_source(&from, SNAPSHOT_ROW_BYTES_MAX);
         cr_assert_eq(snapshot_rig_read(source, 0).err, SNAPSHOT_E_CORRUPT, "byte %zu", at);
         snapshot_source_close(source);
-        row_damage(&from, 0, at);
+        store_rig_flip_record(&from, (struct kv_revision){ .main = model.revision }, at);
     }
 }
 

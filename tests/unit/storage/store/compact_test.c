@@ -76,7 +76,7 @@ Test(store_compact, a_slow_compaction_yields_to_the_next_flush_but_keeps_up_with
         store_model_change(&model, memtable);
     compact(0);
     int64_t revision = model.revision;
-    rig.io.tick_us = 10000;
+    rig.io.tick_us = 50000; /* a slice ends after five steps */
     debt_max = 0;
     cr_assert(flush(revision, UINT64_MAX));
     for (int i = 0; i < 1000; i++)
@@ -97,13 +97,12 @@ Test(store_compact, keeps_up_with_flushes_that_exceed_its_slice)
     }
 }
 
-Test(store_compact, leaves_deferred_revisions_and_reports_its_debt)
+Test(store_compact, repays_its_debt_with_every_flush)
 {
     for (int i = 0; i < 300; i++)
         store_model_change(&model, memtable);
     struct store_flush f = store_rig_flush_of(&rig, memtable, NULL, 0);
     f.state.revision = f.state.compact_revision = model.revision;
-    f.deferred_revisions = 100;
     f.compact_rows_max = 20;
     f.debt_max = UINT64_MAX;
     for (uint64_t debt = UINT64_MAX; debt > 0; debt = store_compaction_debt(rig.store)) {
@@ -111,7 +110,7 @@ Test(store_compact, leaves_deferred_revisions_and_reports_its_debt)
         cr_assert_lt(store_compaction_debt(rig.store), debt);
         f.memtable = NULL;
     }
-    cr_assert_eq(store_published(rig.store)->compacted_revision, model.revision - 100);
+    cr_assert_eq(store_published(rig.store)->compacted_revision, model.revision);
 }
 
 Test(store_compact, matches_the_model)
@@ -304,20 +303,8 @@ Test(store_compact, frees_pages)
 
 static void rev_row_damage(int64_t main)
 {
-    MDB_txn *txn;
-    MDB_val v;
-    struct store_handles handles = store_handles(rig.store);
-    uint8_t key[16] = { 0 };
-    key[7] = (uint8_t)main;
-    MDB_val k = { .mv_size = sizeof key, .mv_data = key };
-    uint8_t row[4096];
-    cr_assert_eq(mdb_txn_begin(handles.env, NULL, 0, &txn), 0);
-    cr_assert_eq(mdb_get(txn, handles.rev, &k, &v), 0);
-    memcpy(row, v.mv_data, v.mv_size);
-    row[44] ^= 1; /* the first byte of the key */
-    v.mv_data = row;
-    cr_assert_eq(mdb_put(txn, handles.rev, &k, &v, 0), 0);
-    cr_assert_eq(mdb_txn_commit(txn), 0);
+    enum { IN_KEY = 44 }; /* of the longer keys */
+    store_rig_flip_record(&rig, (struct kv_revision){ .main = main }, IN_KEY);
 }
 
 /* A wrong key in the row would cause another key's history to be removed. */
@@ -326,7 +313,7 @@ Test(store_compact, stops_at_a_damaged_row_and_removes_nothing)
     for (int i = 0; i < 50; i++)
         store_model_put(&model, memtable, model.keys[(unsigned)i % 8]);
     cr_assert_not(flush(0, UINT64_MAX));
-    rev_row_damage(30);
+    rev_row_damage(32);
     struct store_flush f = store_rig_flush_of(&rig, NULL, NULL, 0);
     f.state.compact_revision = 40;
     cr_assert_eq(store_rig_flush(&rig, &f), STORE_E_CORRUPT);
@@ -334,6 +321,6 @@ Test(store_compact, stops_at_a_damaged_row_and_removes_nothing)
     cr_assert_eq(store_published(rig.store)->compact_revision, 0);
     store_rig_reopen(&rig);
     cr_assert_eq(rig.state.compacted_revision, 0);
-    rev_row_damage(30); /* undo the damage */
+    rev_row_damage(32); /* undo the damage */
     store_model_expect(&model, &rig);
 }

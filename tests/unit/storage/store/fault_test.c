@@ -1,11 +1,8 @@
 /* Makes LMDB's writes and syncs fail or kill the process, one at a time, then reopens the store and
- * repeats the flush. The functions below override those of the C library; nothing else in this
- * program calls them. */
+ * repeats the flush. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <signal.h>
-#include <sys/syscall.h>
-#include <sys/uio.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,6 +12,7 @@
 #include "storage/store/meta.h"
 #include "tests/support/snapshot_rig.h"
 #include "tests/support/store_model.h"
+#include "tests/unit/storage/disk_calls.h"
 
 enum fault { FAULT_NONE, FAULT_KILL, FAULT_FAIL };
 
@@ -23,7 +21,7 @@ static int fault_errno;
 static uint64_t calls_left; /* until the fault fires */
 static uint64_t calls_made;
 
-static bool fault_fires(void)
+static bool fault_fires(struct disk_call)
 {
     calls_made++;
     if (fault == FAULT_NONE || calls_left-- > 0)
@@ -33,21 +31,6 @@ static bool fault_fires(void)
     fault = FAULT_NONE;
     errno = fault_errno;
     return true;
-}
-
-ssize_t pwrite(int fd, const void *bytes, size_t size, off_t offset)
-{
-    return fault_fires() ? -1 : (ssize_t)syscall(SYS_pwrite64, fd, bytes, size, offset);
-}
-
-ssize_t writev(int fd, const struct iovec *iov, int count)
-{
-    return fault_fires() ? -1 : (ssize_t)syscall(SYS_writev, fd, iov, count);
-}
-
-int fdatasync(int fd)
-{
-    return fault_fires() ? -1 : (int)syscall(SYS_fdatasync, fd);
 }
 
 static struct store_rig rig;
@@ -64,6 +47,7 @@ enum { BASE_ENTRIES = 20, ENTRIES = sizeof entries / sizeof entries[0] };
 static void setup(void)
 {
     store_rig_init(&rig);
+    disk_calls_watch(fault_fires);
     store_model_init(&model, 23);
     base = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < 40; i++)

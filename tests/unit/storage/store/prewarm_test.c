@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "storage/disk/layout.h"
+#include "storage/tree/page_size.h"
 #include "tests/support/store_rig.h"
 
 enum { BLOCK_BYTES = 64 << 10, BLOCKS = 400 };
@@ -75,13 +76,17 @@ Test(store_prewarm, requests_all_data_once_and_no_holes)
 
 Test(store_prewarm, requests_exactly_the_pages_in_use)
 {
-    uint8_t bits[] = { 0x03, 0xf0, 0xff, 0xa5, 0xff };
+    enum { BLOCK_PAGES = BLOCK_BYTES / STORE_PAGE_BYTES, MAPPED_BLOCKS = 40 };
+    constexpr uint64_t FREE_BLOCKS = 0xffa5fff003;
+    uint8_t bits[MAPPED_BLOCKS * BLOCK_PAGES / 8];
+    for (size_t i = 0; i < sizeof bits; i++)
+        bits[i] = FREE_BLOCKS >> (8 * i / BLOCK_PAGES) & 1 ? 0xff : 0;
     struct store_prewarm pass = { .free = { bits, 8 * sizeof bits } };
     fill(0, 50);
     while (!pass.is_complete)
         cr_assert_eq(store_prewarm_step(&pass, rig.path), 0);
     for (int i = 0; i < 50; i++)
-        cr_assert_eq(requests[i], !free_pages_has(&pass.free, (uint64_t)i), "block %d", i);
+        cr_assert_eq(requests[i], !(FREE_BLOCKS >> i & 1), "block %d", i);
 }
 
 Test(store_prewarm, does_not_follow_a_growing_file)

@@ -14,6 +14,7 @@
 #include "storage/store/prewarm.h"
 #include "storage/store/write.h"
 #include "storage/tree/page_size.h"
+#include "storage/tree/rev.h"
 #include "tests/support/store_model.h"
 #include "tests/unit/storage/kernel_pages.h"
 
@@ -108,14 +109,40 @@ static uint64_t rows_hash(MDB_txn *txn, MDB_dbi tree, uint64_t hash)
     return hash;
 }
 
+/* Hashes the live rows of both trees of blocks, wherever they are. Reading verifies them. */
+static uint64_t records_hash_in(MDB_txn *txn)
+{
+    const struct store_trees *t = &rig.store->trees;
+    struct rev_cursor revs = {};
+    struct key_index_cursor *keys;
+    struct kv_record record = {};
+    struct arena arena;
+    uint64_t hash = 0;
+    bool found = true;
+    arena_init(&arena, 1 << 20);
+    ASSERT(rev_cursor_open(&revs, txn, t->rev) == STORE_OK);
+    for (; found; record.mod.sub++, arena_reset(&arena)) {
+        ASSERT(rev_cursor_seek(&revs, record.mod, REV_WANT_RECORD, &arena, &record, &found) ==
+               STORE_OK);
+        hash = hash * 31 + record.checksum;
+    }
+    rev_cursor_close(&revs);
+    arena_done(&arena);
+    ASSERT(key_index_cursor_open(txn, t->key, INT64_MAX, true, &keys) == STORE_OK);
+    ASSERT(key_index_cursor_seek(keys, slice_of(nullptr, 0), &record, &found) == STORE_OK);
+    while (found) {
+        hash = hash * 31 + checksum(record.key, record.checksum);
+        ASSERT(key_index_cursor_next(keys, &record, &found) == STORE_OK);
+    }
+    key_index_cursor_close(keys);
+    return hash;
+}
+
 /* Hashes all rows that a transaction sees. */
 static uint64_t state_hash(MDB_txn *txn)
 {
     const struct store_trees *t = &rig.store->trees;
-    uint64_t hash = rows_hash(txn, t->rev, 0);
-    hash = rows_hash(txn, t->key, hash);
-    hash = rows_hash(txn, t->count, hash);
-    return rows_hash(txn, t->meta, hash);
+    return rows_hash(txn, t->meta, rows_hash(txn, t->count, records_hash_in(txn)));
 }
 
 static MDB_txn *reader(void)
@@ -264,13 +291,12 @@ Test(store_reclaim, previous_commit_stays_readable_after_a_crash)
 {
     make_free_pages();
     uint64_t hash = hash_now();
-    size_t page_bytes = rig.store->page_bytes;
     for (int round = 0; round < 12; round++) {
         for (int i = 0; i < round % 4; i++)
             flush(NULL, revision, false);
         cr_assert_not(flush(NULL, revision, true).reclaim_pending);
         store_rig_close(&rig);
-        lose_last_commit(page_bytes);
+        lose_last_commit(STORE_PAGE_BYTES);
         cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
         cr_assert_eq(hash_now(), hash);
     }
@@ -313,7 +339,7 @@ static void pattern_write(const struct pattern *p, uint32_t stride, bool deletes
 static uint64_t records_hash(void)
 {
     MDB_txn *txn = reader();
-    uint64_t hash = rows_hash(txn, rig.store->trees.key, rows_hash(txn, rig.store->trees.rev, 0));
+    uint64_t hash = records_hash_in(txn);
     mdb_txn_abort(txn);
     return hash;
 }

@@ -88,7 +88,10 @@ Test(store_scrub, finds_a_key_without_its_record)
 Test(store_scrub, finds_records_without_their_keys)
 {
     MDB_txn *txn = writer();
-    cr_assert_eq(mdb_drop(txn, rig.store->trees.key, 0), MDB_SUCCESS);
+    struct key_index *index = &rig.store->trees.key;
+    cr_assert_eq(mdb_drop(txn, index->delta, 0), MDB_SUCCESS);
+    cr_assert_eq(mdb_drop(txn, index->blocks, 0), MDB_SUCCESS);
+    cr_assert_eq(key_index_open(txn, MDB_CREATE, index), STORE_OK);
     cr_assert_eq(mdb_txn_commit(txn), MDB_SUCCESS);
     cr_assert_eq(pass(), STORE_E_CORRUPT);
     cr_assert_eq(scrub.phase, STORE_SCRUB_RECORDS);

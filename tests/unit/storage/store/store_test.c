@@ -269,7 +269,7 @@ Test(store, rejects_an_inconsistent_meta_row)
 
 Test(store, detects_a_missing_row_or_tree)
 {
-    static const char *const names[] = { "log", "rev", "key", "part" };
+    static const char *const names[] = { "log", "rev", "key", "index", "part" };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         store_create();
         raw_begin();

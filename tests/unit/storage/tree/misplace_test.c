@@ -70,15 +70,13 @@ static void range_repack(int first, int next)
     MDB_val before[ROWS], after[ROWS];
     MDB_txn *txn;
     MDB_cursor *reader;
-    MDB_stat stat;
     keys_get(before);
-    cr_assert_eq(mdb_env_stat(env.env, &stat), 0);
     cr_assert_eq(mdb_txn_begin(env.env, NULL, MDB_RDONLY, &txn), 0);
     cr_assert_eq(mdb_cursor_open(txn, env.dbi, &reader), 0);
     const struct pack_range range = { .first = pack_key_of(before[first]),
                                       .next = pack_key_of(before[next]),
                                       .row_count = (uint64_t)(next - first) };
-    if (pack_rewrite(reader, env.txn, stat.ms_psize, &range) == STORE_OK) {
+    if (pack_rewrite(reader, env.txn, &range) == STORE_OK) {
         keys_get(after);
         for (int i = 0; i < ROWS; i++)
             cr_assert_eq(mdb_cmp(txn, env.dbi, &before[i], &after[i]), 0, "%d to %d", first, next);

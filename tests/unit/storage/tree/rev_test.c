@@ -1,57 +1,71 @@
-#include "storage/tree/rev.h"
-
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/prng.h"
 #include "storage/tree/dictionary.h"
+#include "storage/tree/rev_write.h"
 #include "tests/support/record_expect.h"
 #include "tests/support/store_rig.h"
+#include "tests/support/tree_env.h"
+#include "tests/unit/storage/blocks_check.h"
 
-/* An environment with only a rev tree, and one write transaction that is never committed. */
-static struct store_rig rig;
-static MDB_env *env;
+/* One write transaction that is never committed, so that its pages can be damaged in place. */
+static struct tree_env env;
 static MDB_txn *txn;
 static MDB_dbi dbi;
 static struct arena arena;
+static size_t block_bytes = 4096 - BLOCK_TREE_HEADER_BYTES;
 
 static void setup(void)
 {
-    store_rig_init(&rig);
-    cr_assert_eq(mdb_env_create(&env), 0);
-    cr_assert_eq(mdb_env_set_mapsize(env, 1 << 28), 0);
-    cr_assert_eq(mdb_env_set_maxdbs(env, 1), 0);
-    cr_assert_eq(mdb_env_open(env, rig.path, MDB_NOSUBDIR, 0600), 0);
-    cr_assert_eq(mdb_txn_begin(env, NULL, 0, &txn), 0);
-    cr_assert_eq(rev_tree_open(txn, &dbi), STORE_OK);
+    tree_env_init(&env);
+    txn = env.txn;
+    cr_assert_eq(rev_tree_open(txn, MDB_CREATE, &dbi), STORE_OK);
     arena_init(&arena, 1 << 28);
 }
 
 static void teardown(void)
 {
     arena_done(&arena);
-    mdb_txn_abort(txn);
-    mdb_env_close(env);
-    store_rig_done(&rig);
+    tree_env_done(&env);
 }
 
 TestSuite(rev_tree, .init = setup, .fini = teardown);
 
+static enum store_err record_try_put(const struct kv_record *record, size_t *ret_bytes)
+{
+    struct rev_writer *w;
+    cr_assert_eq(rev_writer_open(txn, dbi, block_bytes, &w), STORE_OK);
+    enum store_err err = rev_writer_put(w, record, ret_bytes);
+    if (err == STORE_OK)
+        err = rev_writer_finish(w);
+    rev_writer_close(w);
+    return err;
+}
+
 static size_t record_put(const struct kv_record *record)
 {
     size_t bytes;
-    cr_assert_eq(rev_tree_put(txn, dbi, record, &bytes), STORE_OK);
+    cr_assert_eq(record_try_put(record, &bytes), STORE_OK);
     return bytes;
 }
 
 static enum store_err record_get(struct kv_revision mod, struct arena *to, struct kv_record *ret)
 {
-    MDB_cursor *cursor;
-    cr_assert_eq(mdb_cursor_open(txn, dbi, &cursor), 0);
-    enum store_err err = rev_tree_get(cursor, mod, to, ret);
-    mdb_cursor_close(cursor);
+    struct rev_cursor cursor = {};
+    ASSERT(rev_cursor_open(&cursor, txn, dbi) == STORE_OK);
+    enum store_err err = rev_cursor_get(&cursor, mod, to, ret);
+    rev_cursor_close(&cursor);
     return err;
+}
+
+static enum store_err record_remove(struct kv_revision mod)
+{
+    size_t count;
+    size_t ranges;
+    return rev_tree_remove(txn, dbi, &mod, 1, &count, &ranges);
 }
 
 static uint8_t filler[1 << 16];
@@ -71,26 +85,36 @@ static void record_expect(const struct kv_record *got, const struct kv_record *w
     record_expect_metadata(got, want);
 }
 
-static size_t row_count(void)
+static struct blocks_stats stats(void)
 {
-    MDB_stat stat;
-    cr_assert_eq(mdb_stat(txn, dbi, &stat), 0);
-    return stat.ms_entries;
+    return blocks_check_records(txn, dbi);
 }
 
-static struct slice row_raw(const uint8_t key[16])
+/* Returns the range that has this byte of the record at mod. */
+static struct block_range range_at(struct kv_revision mod, uint32_t offset)
 {
-    MDB_val k = { 16, (void *)(uintptr_t)key };
-    MDB_val v;
-    cr_assert_eq(mdb_get(txn, dbi, &k, &v), 0);
-    return slice_of(v.mv_data, v.mv_size);
+    const struct block_position position = rev_position_of(mod, offset);
+    struct block_range range;
+    MDB_cursor *cursor;
+    cr_assert_eq(mdb_cursor_open(txn, dbi, &cursor), 0);
+    cr_assert_eq(block_tree_find(cursor, block_position_slice(&position), &range), STORE_OK);
+    mdb_cursor_close(cursor);
+    return range;
 }
 
-static void row_replace(const uint8_t key[16], struct slice row)
+static struct rev_piece piece_at(struct kv_revision mod, uint32_t offset)
 {
-    MDB_val k = { 16, (void *)(uintptr_t)key };
-    MDB_val v = { row.size, (void *)(uintptr_t)row.data };
-    cr_assert_eq(mdb_put(txn, dbi, &k, &v, 0), 0);
+    const struct block_range range = range_at(mod, offset);
+    struct rev_block block;
+    struct rev_piece piece;
+    cr_assert_eq(rev_block_open(&range, &block), STORE_OK);
+    cr_assert_eq(rev_block_piece(&block, rev_block_search(&block, mod), &piece), STORE_OK);
+    return piece;
+}
+
+static uint8_t *writable(struct slice bytes)
+{
+    return (uint8_t *)(uintptr_t)bytes.data;
 }
 
 Test(rev_tree, golden_bytes)
@@ -106,7 +130,6 @@ Test(rev_tree, golden_bytes)
         .checksum = 0x2122232425262728,
     };
     record_put(&record);
-    static const uint8_t key[16] = { 1, 2, 3, 4, 5, 6, 7, 8, 0xa, 0xb, 0xc, 0xd, 0, 0, 0, 0 };
     static const uint8_t golden[] = { 2,    2, /* format, flags */
                                       3,       /* key bytes */
                                       5,       /* value bytes */
@@ -115,8 +138,9 @@ Test(rev_tree, golden_bytes)
                                       0x14, 0x13, 0,    0,    0,    0,    0,    0,    /* lease */
                                       0x28, 0x27, 0x26, 0x25, 0x24, 0x23, 0x22, 0x21, /* sum */
                                       'k',  'e',  'y',  'v',  'a',  'l',  'u',  'e' };
-    cr_assert(slice_equal(row_raw(key), slice_of(golden, sizeof golden)));
-    cr_assert_eq(rev_tree_remove(txn, dbi, record.mod), STORE_OK);
+    cr_assert(slice_equal(piece_at(record.mod, 0).bytes, slice_of(golden, sizeof golden)));
+    cr_assert_eq(mdb_drop(txn, dbi, 0), 0);
+    cr_assert_eq(rev_tree_open(txn, MDB_CREATE, &dbi), STORE_OK);
     record.tombstone = true;
     record.lease = 0;
     record.create_revision = 0x11;
@@ -128,78 +152,79 @@ Test(rev_tree, golden_bytes)
                                        0x12, /* version */
                                        0x28, 0x27, 0x26, 0x25, 0x24, 0x23, 0x22, 0x21, /* sum */
                                        'k',  'e',  'y',  'v',  'a',  'l',  'u',  'e' };
-    cr_assert(slice_equal(row_raw(key), slice_of(without, sizeof without)));
+    cr_assert(slice_equal(piece_at(record.mod, 0).bytes, slice_of(without, sizeof without)));
 }
 
-/* Uses sizes around the row boundary, where the key or value is split. */
+static void round_trip_expect(size_t key_bytes, size_t value_bytes)
+{
+    struct kv_revision mod = { .main = 7, .sub = (uint32_t)value_bytes };
+    struct slice bytes = fill(key_bytes + value_bytes, (uint8_t)value_bytes);
+    struct kv_record want = store_rig_record(slice_of(bytes.data, key_bytes),
+                                             slice_of(bytes.data + key_bytes, value_bytes), mod);
+    struct kv_record got;
+    cr_assert_eq(mdb_drop(txn, dbi, 0), 0);
+    cr_assert_eq(rev_tree_open(txn, MDB_CREATE, &dbi), STORE_OK);
+    size_t stored_bytes = record_put(&want);
+    size_t capacity = block_bytes - 12; /* an entry and its check */
+    cr_assert_eq(stats().block_count, (stored_bytes + capacity - 1) / capacity);
+    cr_assert_eq(record_get(mod, &arena, &got), STORE_OK);
+    record_expect(&got, &want);
+}
+
+/* Uses all sizes around the ends of two blocks, where the key or value is split. */
 Test(rev_tree, round_trip)
 {
-    static const struct {
-        size_t key_bytes, value_bytes, rows;
-    } rows[] = {
-        { 1, 0, 1 },       { 20, 256, 1 },      { 36, 4029, 1 },    { 36, 4030, 2 },
-        { 4065, 0, 1 },    { 4066, 0, 2 },      { 5000, 1, 2 },     { 4064, 4080, 2 },
-        { 4064, 4081, 3 }, { 9000, 30000, 13 }, { 100, 58000, 15 }, { 20, 1977, 1 },
-        { 20, 1978, 4 },   { 20, 3665, 6 },     { 20, 3666, 1 },    { 100, 60000, 19 },
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct kv_revision mod = { .main = (int64_t)i + 1, .sub = (uint32_t)i };
-        struct slice bytes = fill(rows[i].key_bytes + rows[i].value_bytes, (uint8_t)i);
-        struct kv_record want =
-            store_rig_record(slice_of(bytes.data, rows[i].key_bytes),
-                             slice_of(bytes.data + rows[i].key_bytes, rows[i].value_bytes), mod);
-        size_t before = row_count();
-        for (int again = 0; again < 2; again++) {
-            record_put(&want);
-            cr_assert_eq(row_count() - before, rows[i].rows, "%zu", i);
-            struct kv_record got;
-            cr_assert_eq(record_get(mod, &arena, &got), STORE_OK);
-            record_expect(&got, &want);
-        }
+    round_trip_expect(1, 0);
+    round_trip_expect(9000, 30000);
+    for (size_t less = 0; less < 60; less++) {
+        round_trip_expect(block_bytes - less, 0);
+        round_trip_expect(36, block_bytes - less - 36);
+        round_trip_expect(block_bytes - 30, block_bytes - less + 10);
     }
 }
 
-Test(rev_tree, single_row_needs_no_allocation)
+Test(rev_tree, small_records_stay_whole_and_need_no_allocation)
 {
-    struct kv_record want =
-        store_rig_record(slice_of_text("k"), slice_of_text("v"), (struct kv_revision){ 5, 0 });
-    record_put(&want);
     struct arena none;
-    arena_init(&none, 0);
+    struct kv_record want;
     struct kv_record got;
-    cr_assert_eq(record_get(want.mod, &none, &got), STORE_OK);
-    record_expect(&got, &want);
-    want = store_rig_record(slice_of_text("k"), fill(9000, 1), (struct kv_revision){ 6, 0 });
+    arena_init(&none, 0);
+    for (int64_t main = 1; main <= 300; main++) {
+        want = store_rig_record(slice_of_text("k"), fill(100, 1), (struct kv_revision){ main, 0 });
+        record_put(&want);
+        cr_assert_eq(record_get(want.mod, &none, &got), STORE_OK);
+        record_expect(&got, &want);
+    }
+    want = store_rig_record(slice_of_text("k"), fill(9000, 1), (struct kv_revision){ 301, 0 });
     record_put(&want);
     cr_assert_eq(record_get(want.mod, &none, &got), STORE_E_NOMEM);
     arena_done(&none);
 }
 
-/* The comparator must agree with LMDB's default order, even for malformed keys. */
-Test(rev_tree, order_matches_lmdbs_default)
+static uint64_t number_pick(struct prng *prng)
 {
-    MDB_cursor *cursor;
+    return prng_below(prng, 3) << prng_below(prng, 30);
+}
+
+Test(rev_tree, positions_sort_by_revision_and_then_by_offset)
+{
     struct prng prng = prng_seeded(3);
-    for (int i = 0; i < 2000; i++) {
-        uint8_t key[17];
-        for (size_t j = 0; j < sizeof key; j++)
-            key[j] = (uint8_t)(prng_below(&prng, 3) * 0x7f);
-        MDB_val k = { prng_below(&prng, 4) == 0 ? 1 + prng_below(&prng, 17) : 16, key };
-        MDB_val v = { 0, key };
-        cr_assert_eq(mdb_put(txn, dbi, &k, &v, 0), 0);
+    for (int i = 0; i < 5000; i++) {
+        struct kv_revision mods[2];
+        uint32_t offsets[2];
+        struct block_position at[2];
+        for (int k = 0; k < 2; k++) {
+            mods[k].main = (int64_t)(number_pick(&prng) << 32 * (i % 2));
+            mods[k].sub = (uint32_t)number_pick(&prng);
+            offsets[k] = (uint32_t)number_pick(&prng);
+            at[k] = rev_position_of(mods[k], offsets[k]);
+        }
+        int want = rev_compare(mods[0], mods[1]);
+        if (want == 0)
+            want = (offsets[0] > offsets[1]) - (offsets[0] < offsets[1]);
+        int got = block_position_compare(block_position_slice(at), block_position_slice(at + 1));
+        cr_assert_eq((got > 0) - (got < 0), want);
     }
-    cr_assert_eq(mdb_cursor_open(txn, dbi, &cursor), 0);
-    struct slice before = slice_of(NULL, 0);
-    size_t count = 0;
-    MDB_val k;
-    MDB_val v;
-    for (; mdb_cursor_get(cursor, &k, &v, MDB_NEXT) == 0; count++) {
-        struct slice key = slice_of(k.mv_data, k.mv_size);
-        cr_assert_lt(slice_compare(before, key), 0);
-        before = key;
-    }
-    mdb_cursor_close(cursor);
-    cr_assert_gt(count, 1000);
 }
 
 Test(rev_tree, scans_in_revision_order)
@@ -224,17 +249,19 @@ Test(rev_tree, scans_in_revision_order)
     cr_assert_not(found);
 }
 
-Test(rev_tree, removes_all_chunks_and_no_others)
+Test(rev_tree, removes_all_pieces_and_no_others)
 {
     for (int64_t main = 1; main <= 3; main++) {
         struct kv_record record =
             store_rig_record(slice_of_text("key"), fill(20000, 3), (struct kv_revision){ main, 0 });
         record_put(&record);
     }
-    size_t before = row_count();
+    struct blocks_stats before = stats();
     for (int again = 0; again < 2; again++) { /* removing it again succeeds */
-        cr_assert_eq(rev_tree_remove(txn, dbi, (struct kv_revision){ 2, 0 }), STORE_OK);
-        cr_assert_eq(row_count(), before / 3 * 2);
+        cr_assert_eq(record_remove((struct kv_revision){ 2, 0 }), STORE_OK);
+        cr_assert_eq(stats().row_count, 2);
+        cr_assert_gt(stats().dead_bytes, 20000);
+        cr_assert_eq(stats().live_bytes + stats().dead_bytes, before.live_bytes);
     }
     struct kv_record got;
     cr_assert_eq(record_get((struct kv_revision){ 2, 0 }, &arena, &got), STORE_E_CORRUPT,
@@ -255,7 +282,7 @@ Test(rev_tree, put_is_idempotent)
         want[i] = store_rig_record(slice_of_text("key"), fill(value_bytes[i], 1), mod);
         record_put(&want[i]);
     }
-    size_t rows = row_count();
+    uint64_t live_bytes = stats().live_bytes;
     struct kv_record got;
     for (int written = 0; written < 2; written++) {
         for (size_t i = 0; i < COUNT; i++) {
@@ -264,41 +291,45 @@ Test(rev_tree, put_is_idempotent)
             record_expect(&got, &want[i]);
         }
         for (size_t i = 0; i < COUNT; i++)
-            record_put(&want[i]);
+            cr_assert_eq(record_put(&want[i]), 0);
     }
-    cr_assert_eq(row_count(), rows);
+    cr_assert_eq(stats().live_bytes, live_bytes);
 }
 
-/* Checks that bit flips in each row, and truncations of it, are detected. */
-static void damage_expect(const struct kv_record *record, size_t rows)
+Test(rev_tree, put_rejects_a_repeat_that_differs)
 {
-    uint8_t damaged[REV_TREE_CHUNK_BYTES];
-    for (size_t chunk = 0; chunk < rows; chunk++) {
-        uint8_t key[16] = { 0 };
-        key[7] = (uint8_t)record->mod.main;
-        key[15] = (uint8_t)chunk;
-        struct slice row = row_raw(key);
-        size_t size = row.size;
-        memcpy(damaged, row.data, size);
-        struct kv_record got;
-        for (size_t bit = 0; bit < size * 8; bit += bit < 60 * 8 ? 1 : 61) {
-            damaged[bit / 8] ^= (uint8_t)(1u << bit % 8);
-            row_replace(key, slice_of(damaged, size));
+    size_t bytes;
+    struct kv_record record =
+        store_rig_record(slice_of_text("k"), fill(5, 1), (struct kv_revision){ .main = 4 });
+    record_put(&record);
+    record = store_rig_record(record.key, fill(5, 2), record.mod);
+    cr_assert_eq(record_try_put(&record, &bytes), STORE_E_CORRUPT);
+    record = store_rig_record(record.key, fill(5, 1), (struct kv_revision){ .main = 3 });
+    cr_assert_eq(record_try_put(&record, &bytes), STORE_E_CORRUPT);
+}
+
+/* Checks that bit flips in each piece, and truncations of the record, are detected. */
+static void damage_expect(const struct kv_record *record, size_t record_bytes)
+{
+    static uint8_t joined[sizeof filler];
+    struct kv_record got;
+    for (uint32_t offset = 0; offset < record_bytes;) {
+        struct slice piece = piece_at(record->mod, offset).bytes;
+        for (size_t bit = 0; bit < piece.size * 8; bit += bit < 60 * 8 ? 1 : 61) {
+            writable(piece)[bit / 8] ^= (uint8_t)(1u << bit % 8);
             arena_reset(&arena);
-            cr_assert_eq(record_get(record->mod, &arena, &got), STORE_E_CORRUPT, "row %zu bit %zu",
-                         chunk, bit);
-            damaged[bit / 8] ^= (uint8_t)(1u << bit % 8);
+            cr_assert_eq(record_get(record->mod, &arena, &got), STORE_E_CORRUPT, "%u, bit %zu",
+                         offset, bit);
+            writable(piece)[bit / 8] ^= (uint8_t)(1u << bit % 8);
         }
-        for (size_t cut = 0; cut < size; cut += cut < 60 ? 1 : 17) {
-            row_replace(key, slice_of(damaged, cut));
-            arena_reset(&arena);
-            cr_assert_eq(record_get(record->mod, &arena, &got), STORE_E_CORRUPT,
-                         "row %zu truncated to %zu", chunk, cut);
-        }
-        row_replace(key, slice_of(damaged, size));
+        slice_copy(joined + offset, piece);
+        offset += (uint32_t)piece.size;
     }
-    struct kv_record whole;
-    cr_assert_eq(record_get(record->mod, &arena, &whole), STORE_OK);
+    for (size_t cut = 0; cut < record_bytes; cut += cut < 60 ? 1 : 17)
+        cr_assert_eq(rev_record_decode(txn, record->mod, slice_of(joined, cut), REV_WANT_RECORD,
+                                       &arena, &got),
+                     STORE_E_CORRUPT, "truncated to %zu", cut);
+    cr_assert_eq(record_get(record->mod, &arena, &got), STORE_OK);
 }
 
 Test(rev_tree, detects_damage)
@@ -314,29 +345,23 @@ Test(rev_tree, detects_damage)
     leased.lease = 0x1122334455667788;
     leased.checksum = kv_record_checksum(&leased);
     const struct kv_record *records[] = { &small, &large, &tombstone, &leased };
-    for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
-        size_t rows = records[i] == &large ? 3 : 1;
-        record_put(records[i]);
-        damage_expect(records[i], rows);
-    }
+    for (size_t i = 0; i < sizeof records / sizeof records[0]; i++)
+        damage_expect(records[i], record_put(records[i]));
 }
 
-/* Chunk 0 claims a huge length, and the chunk after it has the size that a last chunk would
- * have. */
-Test(rev_tree, bogus_length_allocates_no_memory)
+/* The header claims a huge length, but the size to allocate comes from the block's summary. */
+Test(rev_tree, bogus_length_is_not_allocated)
 {
     struct kv_record record =
         store_rig_record(slice_of_text("key"), fill(5000, 1), (struct kv_revision){ 1, 0 });
     record_put(&record);
-    static const uint8_t key[16] = { 0, 0, 0, 0, 0, 0, 0, 1 };
-    uint8_t row[REV_TREE_CHUNK_BYTES];
-    memcpy(row, row_raw(key).data, sizeof row);
     record.value_bytes = 117 << 20;
-    cr_assert_lt(record_row_encode(&record, 3, row), sizeof row);
-    row_replace(key, slice_of(row, sizeof row));
+    cr_assert_gt(record_row_encode(&record, 3, writable(piece_at(record.mod, 0).bytes)), 0);
+    struct arena small;
     struct kv_record got;
-    cr_assert_eq(record_get(record.mod, &arena, &got), STORE_E_CORRUPT);
-    cr_assert_eq(arena.total_bytes, 0);
+    arena_init(&small, 1 << 20);
+    cr_assert_eq(record_get(record.mod, &small, &got), STORE_E_CORRUPT);
+    arena_done(&small);
 }
 
 /* Half of the bytes are random, so the frame is about half as large. */
@@ -358,15 +383,16 @@ Test(rev_tree, large_values_are_compressed)
         cr_assert_eq(record_get(record.mod, &arena, &got), STORE_OK);
         record_expect(&got, &record);
     }
-    MDB_stat stat;
-    cr_assert_eq(mdb_stat(txn, dbi, &stat), 0);
-    cr_assert_lt(stat.ms_overflow_pages * stat.ms_psize, 48 << 10);
+    cr_assert_lt(stats().live_bytes, 48 << 10);
 }
 
 static enum store_err key_get(struct kv_revision mod, struct kv_record *ret)
 {
     bool found;
-    enum store_err err = rev_tree_next_key(txn, dbi, mod, &arena, ret, &found);
+    struct rev_cursor cursor = {};
+    ASSERT(rev_cursor_open(&cursor, txn, dbi) == STORE_OK);
+    enum store_err err = rev_cursor_seek(&cursor, mod, REV_WANT_KEY, &arena, ret, &found);
+    rev_cursor_close(&cursor);
     cr_assert(err != STORE_OK || found);
     return err;
 }
@@ -379,7 +405,7 @@ static void key_expect(const struct kv_record *got, struct kv_record want)
 
 static void damage_is_detected_or_harmless(const struct kv_record *record, struct slice row)
 {
-    uint8_t *bytes = (uint8_t *)(uintptr_t)row.data; /* in a dirty page, and so writable */
+    uint8_t *bytes = writable(row);
     for (size_t bit = 0; bit < 8 * row.size; bit++) {
         struct kv_record got;
         bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
@@ -402,13 +428,28 @@ Test(rev_tree, any_damage_to_a_compressed_record_is_detected_or_harmless)
 {
     struct kv_record record = compressible(2000, 2);
     record_put(&record);
-    for (uint8_t chunk = 0; chunk < row_count(); chunk++)
-        damage_is_detected_or_harmless(&record, row_raw((uint8_t[16]){ [7] = 2, [15] = chunk }));
+    damage_is_detected_or_harmless(&record, piece_at(record.mod, 0).bytes);
 }
 
 Test(rev_tree, dictionary_never_changes)
 {
     cr_assert_eq(checksum(dictionary_bytes(), 0), 0xc809efe10df6bae9);
+}
+
+/* Stores these bytes as the only record. */
+static void bytes_put(struct kv_revision mod, struct slice bytes)
+{
+    static struct rev_builder builder;
+    const struct block_position end = block_position_copy(range_at(mod, 0).last);
+    MDB_cursor *cursor;
+    rev_builder_reset(&builder, block_bytes);
+    rev_builder_add(&builder, &(struct rev_piece){ mod, 0, (uint32_t)bytes.size, bytes });
+    cr_assert_eq(mdb_cursor_open(txn, dbi, &cursor), 0);
+    cr_assert_eq(block_tree_remove(cursor, block_position_slice(&end)), STORE_OK);
+    cr_assert_eq(
+        rev_builder_write(&builder, cursor, slice_of(nullptr, 0), block_position_slice(&end)),
+        STORE_OK);
+    mdb_cursor_close(cursor);
 }
 
 /* This row is only read, because the output of zstd depends on its version. */
@@ -424,14 +465,13 @@ Test(rev_tree, golden_compressed_row)
         "\x77\x84\x51\x74\x60\x80\x08\x4f";
     struct kv_record want = store_rig_record(slice_of_text("key"), slice_of(value, sizeof value),
                                              (struct kv_revision){ 2, 1 });
-    static const uint8_t key[16] = { [7] = 2, [11] = 1 };
     struct kv_record got;
-    row_replace(key, slice_of(format_5, sizeof format_5 - 1));
+    bytes_put(want.mod, slice_of(format_5, sizeof format_5 - 1));
     cr_assert_eq(record_get(want.mod, &arena, &got), STORE_OK);
     record_expect(&got, &want);
     cr_assert_eq(key_get(want.mod, &got), STORE_OK);
     key_expect(&got, want);
-    damage_is_detected_or_harmless(&want, row_raw(key));
+    damage_is_detected_or_harmless(&want, piece_at(want.mod, 0).bytes);
 }
 
 Test(rev_tree, dictionary_shrinks_small_objects)
@@ -452,7 +492,7 @@ Test(rev_tree, dictionary_shrinks_small_objects)
 Test(rev_tree, keys_are_read_without_decompressing)
 {
     static const uint8_t zeros[1 << 20];
-    static const size_t key_sizes[] = { 3, 700, 9000 }; /* the longer ones span chunks */
+    static const size_t key_sizes[] = { 3, 700, 9000 }; /* the longest spans blocks */
     for (size_t i = 0; i < sizeof key_sizes / sizeof *key_sizes; i++) {
         struct kv_record got;
         struct kv_record record =
@@ -465,8 +505,8 @@ Test(rev_tree, keys_are_read_without_decompressing)
     cr_assert_lt(arena.total_bytes, sizeof zeros);
 }
 
-/* Uncut, two of the compressed records would take a page, and so would each of the others. */
-Test(rev_tree, records_of_awkward_sizes_fill_their_pages)
+/* Uncut, two of the compressed records would take a block, and so would each of the others. */
+Test(rev_tree, records_of_awkward_sizes_fill_their_blocks)
 {
     size_t bytes = 0;
     for (int64_t main = 1; main <= 400; main++) {
@@ -481,35 +521,34 @@ Test(rev_tree, records_of_awkward_sizes_fill_their_pages)
     cr_assert_lt((stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize, bytes + bytes / 5);
 }
 
-/* An interrupted flush may have cut the record differently, for example before an upgrade. */
-Test(rev_tree, leftover_chunks_are_ignored_and_removed)
+/* An interrupted flush may have encoded the record differently, for example before an upgrade. */
+Test(rev_tree, a_repeated_record_keeps_its_first_encoding)
 {
+    static uint8_t plain[3000];
     struct kv_record got;
-    bool found;
     struct kv_record record = compressible(2000, 2);
-    record_put(&record);
-    for (uint8_t chunk = (uint8_t)row_count(); chunk < 5; chunk++)
-        row_replace((uint8_t[16]){ [7] = 2, [15] = chunk }, slice_of_text("leftover"));
-    record_put(&record);
+    size_t size = record_row_encode(&record, (uint32_t)record.key.size, plain);
+    slice_copy(plain + size, record.key);
+    slice_copy(plain + size + record.key.size, record.value);
+    bytes_put(record.mod, slice_of(plain, size + record.key.size + record.value.size));
+    cr_assert_eq(record_put(&record), 0);
     cr_assert_eq(record_get(record.mod, &arena, &got), STORE_OK);
     record_expect(&got, &record);
-    cr_assert_eq(rev_tree_next(txn, dbi, (struct kv_revision){ 2, 1 }, &arena, &got, &found),
-                 STORE_OK);
-    cr_assert_not(found);
-    cr_assert_eq(rev_tree_remove(txn, dbi, record.mod), STORE_OK);
-    cr_assert_eq(row_count(), 0);
+    cr_assert_eq(record_remove(record.mod), STORE_OK);
+    cr_assert_eq(stats().live_bytes, 0);
 }
 
-/* Puts revisions 2 to `last`, and then changes the 3 in its row's key, without moving the row. */
-static void revision_damage(int64_t last, uint8_t revision)
+/* Puts revisions 2 to `last`, and then changes the 3 in the block's index. */
+static void revision_damage(int64_t last, uint64_t revision)
 {
+    enum { END_BITS = 18 };
     for (int64_t main = 2; main <= last; main++) {
         struct kv_record record =
             store_rig_record(slice_of_text("k"), fill(5, 1), (struct kv_revision){ .main = main });
         record_put(&record);
     }
-    uint8_t *value = (uint8_t *)(uintptr_t)row_raw((uint8_t[16]){ [7] = 3 }).data;
-    value[7 - 16] = revision; /* the key precedes it, in a page that the transaction owns */
+    uint8_t *entry = writable(range_at((struct kv_revision){ .main = 3 }, 0).block) + 8;
+    put_le64(entry, (revision - 2) << END_BITS | get_le64(entry) % (1 << END_BITS));
 }
 
 Test(rev_tree, seek_does_not_skip_a_damaged_revision)
@@ -526,7 +565,7 @@ Test(rev_tree, seek_does_not_skip_a_damaged_revision)
 Test(rev_tree, remove_does_not_take_a_damaged_row_with_the_same_key)
 {
     revision_damage(3, 2);
-    cr_assert_eq(rev_tree_remove(txn, dbi, (struct kv_revision){ .main = 2 }), STORE_E_CORRUPT);
+    cr_assert_eq(record_remove((struct kv_revision){ .main = 2 }), STORE_E_CORRUPT);
 }
 
 Test(rev_tree, put_does_not_go_before_a_damaged_row)
@@ -535,5 +574,12 @@ Test(rev_tree, put_does_not_go_before_a_damaged_row)
     revision_damage(3, 7);
     struct kv_record record =
         store_rig_record(slice_of_text("k"), fill(5, 1), (struct kv_revision){ .main = 4 });
-    cr_assert_eq(rev_tree_put(txn, dbi, &record, &bytes), STORE_E_CORRUPT);
+    cr_assert_eq(record_try_put(&record, &bytes), STORE_E_CORRUPT);
+}
+
+/* The new block's checks would vouch for the damage. */
+Test(rev_tree, rewrite_does_not_copy_a_damaged_index)
+{
+    revision_damage(40, 2);
+    cr_assert_eq(rev_tree_rewrite(txn, dbi, block_bytes, slice_of(nullptr, 0), 1), STORE_E_CORRUPT);
 }
