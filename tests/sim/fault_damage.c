@@ -2,8 +2,8 @@
  *
  * In the journal, bits flip or whole blocks change, as after a lost or misdirected write, below the
  * position that later writes record as durable. In the store, one bit of a key or value flips while
- * no process has it open; LMDB's own structure stays intact. The damage surfaces on the next read.
- */
+ * no process has it open; LMDB's own structure stays intact. The damage surfaces on the next read,
+ * unless it is in a dead row or in the slack of a block. */
 #include <errno.h>
 #include <lmdb.h>
 #include <stdio.h>
@@ -16,7 +16,7 @@
 #include "storage/store/fault_handler.h"
 #include "tests/sim/fault_internal.h"
 
-enum { TREES = 7, ROW_BYTES_MAX = 1 << 20, MAP_BYTES = 1 << 30 };
+enum { TREES = 7, MAP_BYTES = 1 << 30 };
 
 /* ---- the journal ---- */
 
@@ -97,30 +97,40 @@ static void lose_vote(struct fault_state *p, struct sim_host *h)
 
 /* ---- the store ---- */
 
-/* Flips a bit of the row's key. LMDB would move the row, so this writes to the file instead. */
-static int key_flip(MDB_env *env, const MDB_val *key, struct prng *rng)
+/* Writes to the file, because LMDB would move the row. `at` points into the map. */
+static int bit_flip(MDB_env *env, const uint8_t *at, struct prng *rng)
 {
     int fd;
     const void *map;
     size_t map_bytes;
     int rc = mdb_env_get_fd(env, &fd);
     ASSERT(rc == MDB_SUCCESS && store_fault_handler_find_map(fd, MAP_BYTES, &map, &map_bytes));
-    /* Prefer the revision or index at its end. */
-    size_t span = prng_below(rng, 2) == 0 && key->mv_size > 8 ? 8 : key->mv_size;
-    const uint8_t *at = (const uint8_t *)key->mv_data + key->mv_size - 1 - prng_below(rng, span);
     uint8_t byte = *at ^ (uint8_t)(1u << prng_below(rng, 8));
     return pwrite(fd, &byte, 1, at - (const uint8_t *)map) == 1 ? MDB_SUCCESS : errno;
 }
 
-static int value_flip(MDB_cursor *cursor, MDB_val *key, MDB_val *value, struct prng *rng)
+/* Prefers the revision or index at the key's end. */
+static const uint8_t *key_byte_pick(struct slice key, struct prng *rng)
 {
-    static uint8_t bytes[ROW_BYTES_MAX];
-    if (value->mv_size == 0 || value->mv_size > sizeof bytes)
-        return MDB_NOTFOUND;
-    memcpy(bytes, value->mv_data, value->mv_size);
-    bytes[prng_below(rng, value->mv_size)] ^= (uint8_t)(1u << prng_below(rng, 8));
-    value->mv_data = bytes;
-    return mdb_cursor_put(cursor, key, value, MDB_CURRENT);
+    size_t span = prng_below(rng, 2) == 0 && key.size > 8 ? 8 : key.size;
+    return key.data + key.size - 1 - prng_below(rng, span);
+}
+
+/* A block may be nearly all slack, which is zeroed. Most flips therefore go to a byte that is in
+ * use: one that is not zero, or closely follows such a byte. */
+static const uint8_t *value_byte_pick(struct slice value, struct prng *rng)
+{
+    enum { NEAR_BYTES = 8 };
+    size_t picked = prng_below(rng, value.size);
+    if (prng_below(rng, 8) == 0)
+        return value.data + picked;
+    for (size_t at = 0, used_end = 0, used_count = 0; at < value.size; at++) {
+        if (value.data[at] != 0)
+            used_end = at + NEAR_BYTES;
+        if (at < used_end && prng_below(rng, ++used_count) == 0)
+            picked = at;
+    }
+    return value.data + picked;
 }
 
 /* Flips one bit of the key or value in the nth row. */
@@ -135,8 +145,11 @@ static int row_flip(MDB_txn *txn, MDB_dbi dbi, uint64_t nth, struct prng *rng)
     for (; rc == MDB_SUCCESS && nth > 0; nth--)
         rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT);
     if (rc == MDB_SUCCESS)
-        rc = prng_below(rng, 2) == 0 ? key_flip(mdb_txn_env(txn), &key, rng)
-                                     : value_flip(cursor, &key, &value, rng);
+        rc = bit_flip(mdb_txn_env(txn),
+                      value.mv_size == 0 || prng_below(rng, 3) == 0
+                          ? key_byte_pick(slice_of(key.mv_data, key.mv_size), rng)
+                          : value_byte_pick(slice_of(value.mv_data, value.mv_size), rng),
+                      rng);
     mdb_cursor_close(cursor);
     return rc;
 }
@@ -146,7 +159,7 @@ static int row_flip_in(MDB_env *env, const char *tree, struct prng *rng)
     MDB_txn *txn;
     MDB_dbi dbi;
     MDB_stat stat;
-    int rc = mdb_txn_begin(env, NULL, 0, &txn);
+    int rc = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
     if (rc != MDB_SUCCESS)
         return rc;
     rc = mdb_dbi_open(txn, tree, 0, &dbi);
@@ -155,8 +168,6 @@ static int row_flip_in(MDB_env *env, const char *tree, struct prng *rng)
     if (rc == MDB_SUCCESS)
         rc = stat.ms_entries == 0 ? MDB_NOTFOUND
                                   : row_flip(txn, dbi, prng_below(rng, stat.ms_entries), rng);
-    if (rc == MDB_SUCCESS)
-        return mdb_txn_commit(txn);
     mdb_txn_abort(txn);
     return rc;
 }

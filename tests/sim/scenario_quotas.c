@@ -424,6 +424,8 @@ static void store_start(struct scenario_run *s)
 {
     for (uint32_t node = 0; node < NODES; node++) {
         scenario_host(s, node)->flags.quota_bytes = STORE_QUOTA_BYTES;
+        /* The summaries of the smallest blocks would take most of the margin. */
+        scenario_host(s, node)->dirty_bytes_max = 8 << 20;
         /* With the pauses that a seed may choose, deleting the runaway's keys takes minutes. */
         scenario_host(s, node)->slices = (struct keyspace_slices)KEYSPACE_SLICES_DEFAULT;
     }

@@ -9,6 +9,7 @@
 #include "rpc/http/grpc_codec.h"
 #include "server/node/inspect.h"
 #include "storage/store/access.h"
+#include "storage/tree/key_internal.h"
 #include "tests/sim/scenario.h"
 
 enum { KEY_BYTES = 16, VALUE_BYTES_MAX = 60000, IN_FLIGHT = 8 };
@@ -114,8 +115,6 @@ static struct scenario_op *range_overtake(struct scenario_run *s, bool compacts_
 
 static void test_range_compacted(struct scenario_run *s)
 {
-    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
-        scenario_host(s, i)->memtable_bytes_max = 4 << 20; /* or compaction would be deferred */
     range_fill(s);
     range_expect_whole(s, range_overtake(s, false));
     range_expect_whole(s, range_overtake(s, true));
@@ -126,38 +125,36 @@ static void test_range_compacted(struct scenario_run *s)
     }
 }
 
-/* The last rows of the key tree, which are taken out to make a revision's keys change. */
-struct hidden_rows {
-    size_t count;
-    struct {
-        uint8_t key[UINT8_MAX];
-        uint8_t value[UINT8_MAX];
-        MDB_val k;
-        MDB_val v;
-    } rows[RANGE_KEYS];
-};
+/* Puts a tombstone in the delta of the key index, or takes it out. */
+static void tombstone_set(struct store *store, MDB_txn *txn, struct slice key, bool is_there)
+{
+    const struct kv_record record = { .key = key,
+                                      .mod.main = store_published(store)->revision,
+                                      .tombstone = true };
+    struct key_tree_row_key row_key;
+    uint8_t row[KEY_TREE_RECORD_ROW_BYTES_MAX];
+    key_tree_row_key_encode(
+        &(struct key_tree_fields){ .segment = key, .revision = record.mod.main }, &row_key);
+    MDB_val k = key_tree_row_key_val(&row_key);
+    MDB_val v = { key_tree_record_encode(key_tree_slice(&k), &record, row), row };
+    MDB_dbi delta = store_handles(store).key.delta;
+    int rc = is_there ? mdb_put(txn, delta, &k, &v, 0) : mdb_del(txn, delta, &k, NULL);
+    ASSERT(rc == MDB_SUCCESS || rc == MDB_NOTFOUND);
+}
 
-/* Puts the hidden rows back, and then hides `count` rows. */
-static void rows_hide(struct scenario_run *s, struct hidden_rows *h, size_t count)
+/* Makes the keys of the latest revision change: exactly the last `count` of them are hidden. That
+ * revision must have written none of them. */
+static void keys_hide(struct scenario_run *s, size_t count)
 {
     if (scenario_has_failed(s))
         return;
-    struct store_handles handles = store_handles(store_of(s, 0));
+    struct store *store = store_of(s, 0);
     MDB_txn *txn;
-    MDB_cursor *cursor;
-    ASSERT(mdb_txn_begin(handles.env, NULL, 0, &txn) == MDB_SUCCESS);
-    ASSERT(mdb_cursor_open(txn, handles.key.delta, &cursor) == MDB_SUCCESS);
-    for (size_t i = 0; i < h->count; i++)
-        ASSERT(mdb_cursor_put(cursor, &h->rows[i].k, &h->rows[i].v, 0) == MDB_SUCCESS);
-    h->count = count;
-    for (size_t i = 0; i < count; i++) {
-        MDB_val *k = &h->rows[i].k;
-        MDB_val *v = &h->rows[i].v;
-        ASSERT(mdb_cursor_get(cursor, k, v, MDB_LAST) == MDB_SUCCESS);
-        ASSERT(k->mv_size <= UINT8_MAX && v->mv_size <= UINT8_MAX);
-        k->mv_data = memcpy(h->rows[i].key, k->mv_data, k->mv_size);
-        v->mv_data = memcpy(h->rows[i].value, v->mv_data, v->mv_size);
-        ASSERT(mdb_cursor_del(cursor, 0) == MDB_SUCCESS);
+    ASSERT(mdb_txn_begin(store_handles(store).env, NULL, 0, &txn) == MDB_SUCCESS);
+    for (size_t i = 0; i < RANGE_KEYS; i++) {
+        char key[KEY_BYTES];
+        snprintf(key, sizeof key, "k%04zu", i);
+        tombstone_set(store, txn, slice_of_text(key), i >= RANGE_KEYS - count);
     }
     ASSERT(mdb_txn_commit(txn) == MDB_SUCCESS);
 }
@@ -173,13 +170,13 @@ static void test_range_changed(struct scenario_run *s)
         { 1, 0 },              /* it is too long */
         { RANGE_KEYS / 4, 0 }, /* an earlier chunk is too long */
     };
-    static struct hidden_rows hidden;
     range_fill(s);
+    scenario_put(s, 0, "another", "key");
     defragment(s, 0);
     for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
-        rows_hide(s, &hidden, changes[i].hidden_before);
+        keys_hide(s, changes[i].hidden_before);
         struct scenario_op *op = range_begin(s, 0);
-        rows_hide(s, &hidden, changes[i].hidden_after);
+        keys_hide(s, changes[i].hidden_after);
         range_expect_reset(s, op);
     }
     range_expect_whole(s, range_begin(s, 0));
