@@ -46,6 +46,20 @@ static void churn_generate(struct store_model *m, struct memtable *memtable)
     }
 }
 
+/* A compaction then leaves the delta's leaves too full for LMDB to merge them. */
+static void thinning_generate(struct store_model *m, struct memtable *memtable)
+{
+    enum { KEYS = 60, KEY_BYTES = KEY_TREE_SEGMENT_BYTES + 1 };
+    for (int i = 0; i < KEYS; i++) {
+        uint8_t *bytes = arena_alloc(&m->arena, KEY_BYTES);
+        ASSERT(bytes != NULL);
+        struct slice key = slice_of(memset(bytes, 128 + i, KEY_BYTES), KEY_BYTES);
+        store_model_put(m, memtable, key);
+        if (i % 5 < 3)
+            store_model_delete(m, memtable, key);
+    }
+}
+
 static void revocation_generate(struct store_script *s, struct store_step *step)
 {
     enum { PARTS = STORE_SCRIPT_SPILLS + 1 };
@@ -71,12 +85,14 @@ static void changes_generate(struct store_script *s, struct store_step *step, ui
 {
     bool is_random = step->kind == STORE_STEP_RANDOM || step->kind == STORE_STEP_RECLAIM;
     uint64_t changes = is_random ? prng_below(&s->model.prng, changes_max + 1) : 0;
-    if (changes > 0 || step->kind == STORE_STEP_CHURN || step->kind == STORE_STEP_REVOKE)
+    if (changes > 0 || (!is_random && step->kind != STORE_STEP_COMPACT))
         step->memtable = memtable_new(hash_seed_fixed(1));
     for (uint64_t change = 0; change < changes; change++)
         store_model_change(&s->model, step->memtable);
     if (step->kind == STORE_STEP_CHURN)
         churn_generate(&s->model, step->memtable);
+    if (step->kind == STORE_STEP_THIN)
+        thinning_generate(&s->model, step->memtable);
     if (step->kind == STORE_STEP_REVOKE)
         revocation_generate(s, step);
 }
@@ -326,7 +342,7 @@ static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
 
 /* Checks that the key tree references exactly the records in held[], plus any that an interrupted
  * compaction has already removed from the rev tree. */
-static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_t step,
+static bool keys_hold(struct store_script *s, MDB_txn *txn, struct key_index index, uint32_t step,
                       bool is_compacted, const bool *held, struct error *error)
 {
     int64_t compact_revision = s->steps[step].state.compact_revision;
@@ -337,7 +353,7 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     bool found;
     bool ok = true;
     enum store_err err =
-        key_index_cursor_open(txn, dbi, s->steps[step].state.revision, true, &cursor);
+        key_index_cursor_open(txn, index, s->steps[step].state.revision, true, &cursor);
     if (err != STORE_OK)
         return error_set(error, "could not read the key tree: %s", store_strerror(err));
     err = key_index_cursor_seek(cursor, slice_of(NULL, 0), &record, &found);

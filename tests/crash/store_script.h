@@ -18,6 +18,7 @@ enum {
 enum store_step_kind {
     STORE_STEP_RANDOM,  /* random changes, and sometimes a compaction */
     STORE_STEP_CHURN,   /* puts, of which a compaction will leave every third */
+    STORE_STEP_THIN,    /* puts keys that are too long for a block, and deletes most of them */
     STORE_STEP_COMPACT, /* compacts all history */
     STORE_STEP_RECLAIM, /* random changes, and then what Defragment does */
     /* One entry deletes most keys and changes a table row, as a large revocation does. Spills write

@@ -119,9 +119,10 @@ $(B)/holdfast-sim: $(SIM_O) $(NEXT_O) $(call support,fake_disk fake_io counts_ch
 	$(LINK)
 
 # This program exports its own open, pwrite, fdatasync and so on, which LMDB calls instead of libc's.
-# It also notes when the store compresses and repacks (tests/crash/reach.h).
+# It also notes when the store compresses, repacks and rewrites blocks (tests/crash/reach.h).
 $(B)/tests/crash/crash_images: private ALL_LDFLAGS += -rdynamic
-$(B)/tests/crash/crash_images: private ALL_LDFLAGS += -Wl,--wrap=compress_value -Wl,--wrap=pack_rewrite
+$(B)/tests/crash/crash_images: private ALL_LDFLAGS += $(addprefix -Xlinker --wrap=,compress_value \
+	pack_rewrite rev_builder_write rev_tree_rewrite key_index_rewrite)
 $(B)/tests/crash/crash_images: $(call objects,tests/crash) \
 		$(call support,store_model store_rig snapshot_rig inline_io counts_check rows_model) $(LIB)
 	$(LINK)
