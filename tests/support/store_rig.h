@@ -56,8 +56,8 @@ enum store_err store_rig_scrub(struct store *store) MUST_USE;
  * row. */
 void store_rig_lose_record(struct store_rig *rig, int64_t revision);
 
-/* Flips a bit in the file, at this offset in the stored bytes of the record at mod. The offset wraps
- * around at the end of the record's first piece. */
+/* Flips a bit in the file, at this offset in the stored bytes of the record at mod. The offset
+ * wraps around at the end of the record's first piece. */
 void store_rig_flip_record(struct store_rig *rig, struct kv_revision mod, size_t offset);
 
 /* Corrupts the header of a leaf in the middle of the tree, so that its last row is hidden. */

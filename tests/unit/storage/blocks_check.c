@@ -39,7 +39,8 @@ static void key_slack_check(const struct key_block_reader *r)
 {
     const uint8_t *end = r->block.data + r->block.size;
     const uint8_t *page = end - (size_t)r->page_count * r->page_bytes;
-    const uint8_t *last_fence_end = r->block.data + (size_t)(r->page_count - 1) * KEY_BLOCK_END_BYTES;
+    const uint8_t *last_fence_end =
+        r->block.data + (size_t)(r->page_count - 1) * KEY_BLOCK_END_BYTES;
     zeros_check(r->block.data + get_le16(last_fence_end), page);
     for (; page < end; page += r->page_bytes) {
         size_t fill = 0;

@@ -11,7 +11,8 @@ struct disk_call {
     size_t size; /* 0: a sync */
 };
 
-/* The watcher runs before each call. If it returns true, the call fails with the errno that it set. */
+/* The watcher runs before each call. If it returns true, the call fails with the errno that it set.
+ */
 void disk_calls_watch(bool (*fails)(struct disk_call call));
 
 #endif

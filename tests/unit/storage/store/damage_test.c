@@ -1,7 +1,8 @@
 /* Flips one bit at a time in each kind of page, and then compares reads, a snapshot and a flush
  * with a model, in a child process. A flip in a key or value must yield the right answer or an
  * error. A flip in LMDB's own structure can hide rows, which the scrub must then detect.
- * docs/limits.md has the figures that --verbose prints. */
+ * docs/internals/storage.md has the figures that --verbose prints. HOLDFAST_TEST_FLIPS sets the
+ * number of flips in each part. */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -18,6 +19,8 @@
 #include "storage/kv/changes.h"
 #include "storage/store/access.h"
 #include "storage/store/fault_handler.h"
+#include "storage/store/write.h"
+#include "storage/tree/key_block_format.h"
 #include "tests/support/snapshot_rig.h"
 #include "tests/support/store_model.h"
 
@@ -83,7 +86,8 @@ static struct kv_record table_row(uint8_t i)
                                .tombstone = table[i] == 0 };
 }
 
-/* Changes keys and table rows. The last flush also compacts, repacks and trims the log. */
+/* Changes keys and table rows. The last flush also compacts, collects, repacks and trims the log.
+ */
 static enum store_err flush(uint8_t index)
 {
     struct memtable *memtable = memtable_new(hash_seed_fixed(1));
@@ -113,6 +117,17 @@ static enum store_err flush(uint8_t index)
     return err;
 }
 
+/* Stops a compaction just before it would collect them. */
+static void dead_rows_make(void)
+{
+    while (!rig.store->collect.is_pending) {
+        struct store_flush f = store_rig_flush_of(&rig, NULL, NULL, 0);
+        f.state.compact_revision = model.revision - 150;
+        f.compact_rows_max = 1;
+        cr_assert(store_rig_flush(&rig, &f) == STORE_OK && f.compaction_pending);
+    }
+}
+
 static int key_order(const void *a, const void *b)
 {
     return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
@@ -123,6 +138,7 @@ static void store_build(const struct cipher_keys *cipher_keys)
     static char names[KEYS][16];
     store_rig_init(&rig);
     rig.options.keys = cipher_keys;
+    rig.options.dirty_bytes_max = 256 << 10; /* for several blocks in each tree */
     store_model_init(&model, 11);
     for (int i = 0; i < KEYS; i++) {
         snprintf(names[i], sizeof names[i], "key/%d", i);
@@ -132,11 +148,13 @@ static void store_build(const struct cipher_keys *cipher_keys)
     for (uint64_t i = 0; i <= FLUSHES; i++)
         entries[i] = store_rig_entry((struct raft_pos){ .term = 1, .index = i + 1 }, 5000);
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
-    struct store_pin pin = { .until_ms = UINT64_MAX }; /* keeps old versions of table rows */
+    /* Keeps old versions of table rows. */
+    struct store_pin pin = { .revision = INT64_MAX, .until_ms = UINT64_MAX };
     list_init(&pin.link);
     cr_assert(store_pin_add(rig.store, &pin));
     for (uint8_t index = 1; index <= FLUSHES; index++)
         cr_assert_eq(flush(index), STORE_OK);
+    dead_rows_make();
     store_pin_remove(rig.store, &pin);
     store_rig_close(&rig);
     file_get();
@@ -403,8 +421,29 @@ static void child_run(void)
 
 /* ---- the bytes of an LMDB 0.9 file (see MDB_page, MDB_node, MDB_meta and MDB_db in mdb.c) ---- */
 
-enum part { UNUSED, KEY, VALUE, OVERFLOW, SEPARATOR, LEAF, BRANCH, META, FREE_LIST, PARTS };
+enum part {
+    UNUSED,
+    SUMMARY,
+    RECORD_INDEX,
+    RECORD,
+    FENCE,
+    KEY_GROUP,
+    KEY,
+    VALUE,
+    OVERFLOW,
+    SEPARATOR,
+    LEAF, /* from here on, the bytes are LMDB's own */
+    BRANCH,
+    META,
+    FREE_LIST,
+    PARTS
+};
 static const char *const part_names[PARTS] = {
+    [SUMMARY] = "summaries",
+    [RECORD_INDEX] = "indexes of record blocks",
+    [RECORD] = "records",
+    [FENCE] = "fences",
+    [KEY_GROUP] = "pages of key blocks",
     [KEY] = "keys",
     [VALUE] = "values",
     [OVERFLOW] = "overflow pages",
@@ -425,8 +464,57 @@ static void mark(const uint8_t *at, size_t size, enum part part, enum part owner
     memset(parts + (at - file), (int)(owner != UNUSED ? owner : part), size);
 }
 
+enum tree { TREE_OF_ROWS, TREE_OF_RECORD_BLOCKS, TREE_OF_KEY_BLOCKS };
+
+static uint32_t partly_dead_blocks[3]; /* by tree */
+
+static void record_block_mark(const uint8_t *block, struct slice summary)
+{
+    size_t count = get_le32(summary.data);
+    size_t index_bytes = 8 * count + 4 * ((count + 15) / 16);
+    mark(block, index_bytes, RECORD_INDEX, UNUSED);
+    mark(block + index_bytes, get_le32(block + index_bytes - 12) % (1 << 18), RECORD, UNUSED);
+}
+
+static void key_block_mark(struct slice block, struct slice summary)
+{
+    size_t page_bytes = get_le16(summary.data);
+    size_t count = (summary.size - KEY_BLOCK_AT_MASKS) / KEY_BLOCK_PAGE_MASKS_BYTES;
+    mark(block.data, get_le16(block.data + 2 * (count - 1)), FENCE, UNUSED);
+    for (; count > 0; count--) {
+        const uint8_t *page = block.data + block.size - count * page_bytes;
+        for (size_t group = 0; group < KEY_BLOCK_PAGE_GROUPS; group++)
+            mark(page, get_le16(page + 2 * group), KEY_GROUP, UNUSED);
+    }
+}
+
+/* Rows come in order, so a block follows its summary. Its slack stays unused. */
+static void block_row_mark(struct slice key, struct slice row, enum tree tree)
+{
+    enum { AT_DEAD_BYTES = 20, AT_AFTER_BYTES = 24, AT_AFTER = 26 };
+    static struct slice summary;
+    if (key.data[key.size - 1] == 0) {
+        mark(row.data, row.size, SUMMARY, UNUSED);
+        summary = row;
+        return;
+    }
+    size_t at = AT_AFTER + get_le16(summary.data + AT_AFTER_BYTES);
+    partly_dead_blocks[tree] += get_le32(summary.data + AT_DEAD_BYTES) > 0;
+    if (tree == TREE_OF_RECORD_BLOCKS)
+        record_block_mark(row.data, slice_of(summary.data + at, summary.size - at));
+    else
+        key_block_mark(row, slice_of(summary.data + at, summary.size - at));
+}
+
+static enum tree tree_named(struct slice name)
+{
+    if (slice_equal(name, slice_of_text("rev")))
+        return TREE_OF_RECORD_BLOCKS;
+    return slice_equal(name, slice_of_text("index")) ? TREE_OF_KEY_BLOCKS : TREE_OF_ROWS;
+}
+
 /* All bytes of LMDB's own trees belong to `owner`. */
-static void tree_mark(uint64_t number, enum part owner)
+static void tree_mark(uint64_t number, enum part owner, enum tree tree)
 {
     const uint8_t *page = file + number * PAGE;
     bool is_branch = (page[AT_FLAGS] & P_BRANCH) != 0;
@@ -434,20 +522,26 @@ static void tree_mark(uint64_t number, enum part owner)
     mark(page, get_le16(page + AT_LOWER), structure, owner);
     for (size_t at = AT_NODES; at < get_le16(page + AT_LOWER); at += 2) {
         const uint8_t *node = page + get_le16(page + at);
-        const uint8_t *value = node + NODE + get_le16(node + NODE_KEY_SIZE);
+        struct slice key = slice_of(node + NODE, get_le16(node + NODE_KEY_SIZE));
+        struct slice value = slice_of(key.data + key.size, get_le32(node));
         mark(node, NODE, structure, owner);
-        mark(node + NODE, get_le16(node + NODE_KEY_SIZE), is_branch ? SEPARATOR : KEY, owner);
+        mark(key.data, key.size, is_branch ? SEPARATOR : KEY, owner);
         if (is_branch) {
-            tree_mark(get_le32(node), owner);
-        } else if (node[NODE_FLAGS] & F_BIGDATA) {
-            mark(value, 8, LEAF, owner);
-            mark(file + get_le64(value) * PAGE, AT_NODES, LEAF, owner);
-            mark(file + get_le64(value) * PAGE + AT_NODES, get_le32(node), OVERFLOW, owner);
-        } else {
-            mark(value, get_le32(node), VALUE, owner);
-            if (node[NODE_FLAGS] & F_SUBDATA)
-                tree_mark(get_le64(value + DB_ROOT), UNUSED);
+            tree_mark(get_le32(node), owner, tree);
+            continue;
         }
+        bool is_big = node[NODE_FLAGS] & F_BIGDATA;
+        if (is_big) {
+            mark(value.data, 8, LEAF, owner);
+            value.data = file + get_le64(value.data) * PAGE + AT_NODES;
+            mark(value.data - AT_NODES, AT_NODES, LEAF, owner);
+        }
+        if (tree != TREE_OF_ROWS)
+            block_row_mark(key, value, tree);
+        else
+            mark(value.data, value.size, is_big ? OVERFLOW : VALUE, owner);
+        if (node[NODE_FLAGS] & F_SUBDATA)
+            tree_mark(get_le64(value.data + DB_ROOT), UNUSED, tree_named(key));
     }
 }
 
@@ -511,11 +605,21 @@ static void parts_run(const struct cipher_keys *cipher_keys, enum part first, en
     parts = calloc(file_bytes, 1);
     mark(file, META_END, META, META);
     mark(file + PAGE, META_END, META, META);
-    tree_mark(get_le64(newest_meta() + META_MAIN_ROOT), META);
-    tree_mark(get_le64(newest_meta() + META_FREE_ROOT), FREE_LIST);
+    tree_mark(get_le64(newest_meta() + META_MAIN_ROOT), META, TREE_OF_ROWS);
+    tree_mark(get_le64(newest_meta() + META_FREE_ROOT), FREE_LIST, TREE_OF_ROWS);
+    cr_assert_gt(partly_dead_blocks[TREE_OF_RECORD_BLOCKS], 1);
+    cr_assert_gt(partly_dead_blocks[TREE_OF_KEY_BLOCKS], 1);
+    const char *flips = getenv("HOLDFAST_TEST_FLIPS");
+    if (flips != nullptr)
+        count = (int)strtol(flips, nullptr, 10);
     for (enum part part = first; part <= last; part++)
         runs(part, count);
     free(parts);
+}
+
+Test(store_damage, slow_flips_in_blocks_never_yield_a_wrong_answer)
+{
+    parts_run(NULL, SUMMARY, KEY_GROUP, RUNS);
 }
 
 Test(store_damage, slow_flips_in_rows_never_yield_a_wrong_answer)
@@ -525,7 +629,7 @@ Test(store_damage, slow_flips_in_rows_never_yield_a_wrong_answer)
 
 Test(store_damage, slow_flips_in_encrypted_rows_never_yield_a_wrong_answer)
 {
-    parts_run(&store_rig_keys, KEY, VALUE, RUNS / 2);
+    parts_run(&store_rig_keys, RECORD, VALUE, RUNS / 2);
 }
 
 Test(store_damage, slow_the_scrub_detects_flips_in_the_structure)
@@ -538,13 +642,16 @@ Test(store_damage, damaged_name_or_flags_of_a_tree_are_corruption)
 {
     enum { DB_FLAGS = 4, DUPSORT = 4 };
     store_build(NULL);
-    uint8_t *name = memmem(file + get_le64(newest_meta() + META_MAIN_ROOT) * PAGE, PAGE, "key", 3);
-    uint8_t *bytes[] = { name + 2, name + 3 + DB_FLAGS };
-    for (size_t i = 0; i < 2; i++) {
-        *bytes[i] ^= DUPSORT;
+    uint8_t *page = file + get_le64(newest_meta() + META_MAIN_ROOT) * PAGE;
+    cr_assert_eq(get_le16(page + AT_LOWER), AT_NODES + 2 * STORE_TREES);
+    for (size_t i = 0; i < 2 * STORE_TREES; i++) {
+        uint8_t *node = page + get_le16(page + AT_NODES + i / 2 * 2);
+        uint8_t *db = node + NODE + get_le16(node + NODE_KEY_SIZE);
+        uint8_t *byte = i % 2 == 0 ? db - 1 : db + DB_FLAGS;
+        *byte ^= DUPSORT;
         file_put();
-        cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT);
-        *bytes[i] ^= DUPSORT;
+        cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "%zu", i);
+        *byte ^= DUPSORT;
     }
 }
 
