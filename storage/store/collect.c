@@ -31,6 +31,11 @@ struct run {
     struct block_position last;
 };
 
+static uint64_t packed_bytes(const struct store *s, const struct block_range *range)
+{
+    return s->collect.is_in_keys ? key_block_packed_bytes(range) : range->live_bytes;
+}
+
 /* Chooses the run that begins at `range` and gains the most. */
 static enum store_err run_choose(const struct store *s, MDB_cursor *cursor,
                                  struct block_range range, struct run *ret_run)
@@ -38,7 +43,7 @@ static enum store_err run_choose(const struct store *s, MDB_cursor *cursor,
     const int64_t percent = gain_percent[s->collect.effort];
     const uint64_t capacity = s->block_bytes - s->block_bytes / SLACK_SHARE;
     const bool purges = s->collect.effort == STORE_COLLECT_PURGE;
-    bool is_sparse = 100 * (int64_t)range.live_bytes <= (100 - percent) * (int64_t)capacity;
+    bool is_sparse = 100 * (int64_t)packed_bytes(s, &range) <= (100 - percent) * (int64_t)capacity;
     *ret_run = (struct run){ .last = block_position_copy(range.last) };
     if (!is_sparse && !(purges && range.dead_bytes > 0))
         return STORE_OK;
@@ -46,7 +51,7 @@ static enum store_err run_choose(const struct store *s, MDB_cursor *cursor,
     int64_t blocks = 0;
     int64_t best = -1;
     for (uint32_t count = 1;; count++) {
-        live_bytes += range.live_bytes;
+        live_bytes += packed_bytes(s, &range);
         blocks += range.block.size > 0;
         int64_t freed = blocks - (int64_t)((live_bytes + capacity - 1) / capacity);
         int64_t surplus = 100 * freed - percent * blocks;

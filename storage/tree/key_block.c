@@ -1,4 +1,5 @@
 #include "base/bytes.h"
+#include "base/number.h"
 #include "base/varint.h"
 #include "storage/tree/key_block_format.h"
 
@@ -32,6 +33,17 @@ enum store_err key_block_open(struct key_block_reader *r, const struct block_ran
         return STORE_E_CORRUPT;
     r->page_count = (uint32_t)page_count;
     return STORE_OK;
+}
+
+/* A fence and its end are as large as a position with the same key. */
+uint64_t key_block_packed_bytes(const struct block_range *range)
+{
+    struct key_block_reader r;
+    if (range->live_bytes == 0 || key_block_open(&r, range) != STORE_OK || r.page_count == 0)
+        return range->live_bytes;
+    uint64_t fence_bytes = max_u64(range->after.size, range->last.size);
+    uint64_t bytes = r.page_count * (r.page_bytes + fence_bytes);
+    return bytes * range->live_bytes / ((uint64_t)range->live_bytes + range->dead_bytes);
 }
 
 /* ---- parts of a block, unverified ---- */

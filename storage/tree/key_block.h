@@ -74,6 +74,10 @@ enum store_err key_block_seek(struct key_block_reader *r, const struct key_row *
 /* Marks the current row as dead. The reader must have been opened on the draft's range. */
 void key_block_remove(const struct key_block_reader *r, struct block_draft *draft);
 
+/* Estimates from the summary how much of a block the live rows would take after a rewrite. Unlike
+ * live_bytes, this includes their fences and the slack of their pages. */
+uint64_t key_block_packed_bytes(const struct block_range *range);
+
 /* Verifies the fences and all groups, including those of dead rows. */
 enum store_err key_block_verify(const struct block_range *range) MUST_USE;
 

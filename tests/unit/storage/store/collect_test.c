@@ -11,6 +11,7 @@
 #include "storage/tree/key_block_format.h"
 #include "tests/support/store_rig.h"
 #include "tests/unit/storage/blocks_check.h"
+#include "tests/unit/storage/disk_calls.h"
 
 enum : uint32_t { KEYS_MAX = 40000, VALUE_BYTES_MAX = 8000 };
 
@@ -144,6 +145,36 @@ Test(collect, a_compaction_leaves_little_garbage_if_disk_space_is_low)
     lacks_disk_space = true;
     compact();
     cr_assert_leq(stats(false).block_count, block_count + 1);
+}
+
+static uint64_t written_bytes;
+
+static bool on_call(struct disk_call call)
+{
+    written_bytes += call.size;
+    return false;
+}
+
+/* Fences and the slack of pages take a fifth of these blocks, and no rewrite changes that. */
+Test(collect, full_blocks_of_long_keys_are_not_rewritten_again)
+{
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
+    for (int i = 0; i < 8000; i++) {
+        uint8_t key[440];
+        revision++;
+        for (size_t at = 0; at < sizeof key; at += 8)
+            put_le64(key + at, value_word(revision, at));
+        struct kv_record record = store_rig_record(slice_of(key, sizeof key), slice_of_text("v"),
+                                                   (struct kv_revision){ .main = revision });
+        ASSERT(memtable_insert(memtable, &record));
+    }
+    flush(memtable, false, false);
+    memtable_unref(memtable);
+    lacks_disk_space = true;
+    compact();
+    disk_calls_watch(on_call);
+    compact();
+    cr_assert(written_bytes > 0 && written_bytes < BLOCK_TREE_BYTES_MAX);
 }
 
 Test(collect, slow_old_garbage_is_returned_once_disk_space_is_low)
