@@ -59,9 +59,9 @@ enum store_err old_rev_read(struct old_scan *scan, struct buffer *joined, struct
         if (err != STORE_OK)
             return err;
     }
-    if (joined->size != size)
-        return STORE_E_CORRUPT;
     const struct kv_revision mod = { (int64_t)get_be64(key), get_be32(key + KEY_AT_SUB) };
+    if (joined->size != size || mod.main <= 0)
+        return STORE_E_CORRUPT;
     return rev_record_decode(mdb_cursor_txn(scan->cursor), mod, buffer_slice(joined),
                              REV_WANT_STORED, arena, ret_record);
 }

@@ -110,6 +110,20 @@ static enum store_err row_get(MDB_cursor *cursor, MDB_cursor_op op, MDB_val *key
     return rc == MDB_NOTFOUND ? STORE_E_CORRUPT : store_err_of_mdb(rc);
 }
 
+static bool is_row_position(struct slice bytes)
+{
+    return bytes.size >= POSITION_BYTES_MIN && bytes.size <= POSITION_BYTES_MAX &&
+           bytes.data[0] == TAG_ROW && bytes.data[bytes.size - 1] == KIND_SUMMARY;
+}
+
+/* The owners decode these positions. */
+static bool has_valid_bounds(const struct block_range *range)
+{
+    return (range->after.size == 0 || is_row_position(range->after)) &&
+           (is_row_position(range->last) ||
+            slice_equal(range->last, slice_of(end_position, sizeof end_position)));
+}
+
 /* Reads a summary, but not its block. */
 static enum store_err summary_get(MDB_cursor *cursor, MDB_cursor_op op, struct slice position,
                                   struct block_range *ret_range)
@@ -138,7 +152,7 @@ static enum store_err summary_get(MDB_cursor *cursor, MDB_cursor_op op, struct s
         .summary = slice_of(bytes + end, row.mv_size - end),
         .block = slice_of(nullptr, get_le32(bytes + AT_BLOCK_BYTES)),
     };
-    return STORE_OK;
+    return has_valid_bounds(ret_range) ? STORE_OK : STORE_E_CORRUPT;
 }
 
 static enum store_err range_get(MDB_cursor *cursor, struct slice position,

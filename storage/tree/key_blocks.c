@@ -72,6 +72,22 @@ enum store_err key_blocks_next(struct key_blocks *c)
     return row_settle(c, key_block_next(&c->reader, &c->found));
 }
 
+static uint32_t rows_passed(const struct key_blocks *c)
+{
+    return c->reader.next_group * KEY_BLOCK_GROUP_ROWS + c->reader.next_row;
+}
+
+enum store_err key_blocks_skip(struct key_blocks *c, struct slice key, int64_t revision)
+{
+    const struct block_position last = block_position_copy(c->range.last);
+    uint32_t passed = rows_passed(c);
+    enum store_err err = key_blocks_seek(c, key, revision);
+    if (err != STORE_OK || !c->found)
+        return err;
+    int order = block_position_compare(c->range.last, block_position_slice(&last));
+    return order > 0 || (order == 0 && rows_passed(c) > passed) ? STORE_OK : STORE_E_CORRUPT;
+}
+
 enum store_err key_blocks_record(const struct key_blocks *c, struct kv_record *ret_record)
 {
     const struct key_row *row = &c->reader.row;

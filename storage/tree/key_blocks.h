@@ -27,6 +27,9 @@ void key_blocks_close(struct key_blocks *c); /* idempotent */
 enum store_err key_blocks_seek(struct key_blocks *c, struct slice key, int64_t revision) MUST_USE;
 enum store_err key_blocks_next(struct key_blocks *c) MUST_USE;
 
+/* A seek past the current row, for a scan. Rows that are out of order cannot make it go back. */
+enum store_err key_blocks_skip(struct key_blocks *c, struct slice key, int64_t revision) MUST_USE;
+
 static inline bool key_blocks_is_at(const struct key_blocks *c, struct slice key)
 {
     return c->found && slice_equal(c->reader.row.key, key);

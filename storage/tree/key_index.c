@@ -138,7 +138,7 @@ static enum store_err versions_skip(struct key_index_cursor *c, int64_t revision
             row->revision <= revision)
             return err;
     }
-    return key_blocks_seek(&c->blocks, key_left(c), revision);
+    return key_blocks_skip(&c->blocks, key_left(c), revision);
 }
 
 /* Takes the result of a move in the blocks, and skips the rows that are too new. */
