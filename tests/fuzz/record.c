@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "storage/store/access.h"
 #include "storage/store/scrub.h"
+#include "storage/store/write.h"
 #include "storage/tree/compress.h"
 #include "storage/tree/rev.h"
 #include "tests/fuzz/fuzz.h"
@@ -16,6 +17,7 @@
 enum { INPUT_ENCRYPTED = 1 };
 enum patch { PATCH_BYTE, PATCH_RESIZE, PATCH_REMOVE, PATCH_KINDS };
 enum { PATCHES_MAX = 3, PATCH_BYTES = 5, ARENA_BYTES = 3 * REV_TREE_RECORD_BYTES_MAX };
+enum { DIRTY_BYTES = 128 << 10, BLOCK_BYTES = DIRTY_BYTES / STORE_DIRTY_BLOCKS };
 
 static const struct kv_revision mod = { .main = 2 };
 
@@ -77,7 +79,7 @@ static void patch_apply(MDB_cursor *cursor, struct fuzz_reader *r)
         ASSERT(mdb_cursor_del(cursor, 0) == MDB_SUCCESS);
         return;
     }
-    uint8_t bytes[2 * REV_TREE_CHUNK_BYTES] = { 0 };
+    uint8_t bytes[2 * BLOCK_BYTES] = { 0 };
     uint8_t key_bytes[UINT8_MAX];
     ASSERT(row.mv_size <= sizeof bytes && key.mv_size <= sizeof key_bytes);
     row.mv_data = memcpy(bytes, row.mv_data, row.mv_size);
@@ -111,16 +113,37 @@ static bool record_is_readable(struct store *store, const struct kv_record *want
     struct store_handles handles = store_handles(store);
     struct kv_record got;
     MDB_txn *txn;
-    MDB_cursor *cursor;
+    struct rev_cursor cursor = { 0 };
     ASSERT(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn) == MDB_SUCCESS);
-    ASSERT(mdb_cursor_open(txn, handles.rev, &cursor) == MDB_SUCCESS);
-    enum store_err err = rev_tree_get(cursor, mod, arena, &got);
+    ASSERT(rev_cursor_open(&cursor, txn, handles.rev) == STORE_OK);
+    enum store_err err = rev_cursor_get(&cursor, mod, arena, &got);
     ASSERT(err == STORE_OK || err == STORE_E_CORRUPT);
     if (err == STORE_OK)
         ASSERT(slice_equal(got.key, want->key) && slice_equal(got.value, want->value));
-    mdb_cursor_close(cursor);
+    rev_cursor_close(&cursor);
     mdb_txn_abort(txn);
     return err == STORE_OK;
+}
+
+/* A read needs neither the tree's total nor the checks of an index, but the scrub verifies them. */
+static bool structure_is_intact(struct store *store)
+{
+    struct store_handles handles = store_handles(store);
+    struct block_range range;
+    uint64_t live_bytes;
+    MDB_txn *txn;
+    MDB_cursor *cursor;
+    ASSERT(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn) == MDB_SUCCESS);
+    ASSERT(mdb_cursor_open(txn, handles.rev, &cursor) == MDB_SUCCESS);
+    bool ok = block_tree_live_bytes(txn, handles.rev, &live_bytes) == STORE_OK &&
+              block_tree_find(cursor, slice_of(NULL, 0), &range) == STORE_OK &&
+              rev_tree_verify(&range) == STORE_OK;
+    while (ok && !block_range_is_last(&range))
+        ok = block_tree_next(cursor, range.last, &range) == STORE_OK &&
+             rev_tree_verify(&range) == STORE_OK;
+    mdb_cursor_close(cursor);
+    mdb_txn_abort(txn);
+    return ok;
 }
 
 static bool scrub_passes(struct store *store)
@@ -140,6 +163,7 @@ static void record_run(struct slice input)
     struct arena arena;
     store_rig_init(&rig);
     arena_init(&arena, ARENA_BYTES);
+    rig.options.dirty_bytes_max = DIRTY_BYTES;
     rig.options.keys = fuzz_u8(&r) & INPUT_ENCRYPTED ? &store_rig_keys : NULL;
     ASSERT(store_rig_open(&rig) == STORE_OK);
     size_t value_bytes = fuzz_u16(&r);
@@ -153,7 +177,7 @@ static void record_run(struct slice input)
     rows_patch(rig.store, patches);
     decode_count = 0;
     bool is_readable = record_is_readable(rig.store, &record, &arena);
-    ASSERT(scrub_passes(rig.store) == is_readable);
+    ASSERT(scrub_passes(rig.store) == (is_readable && structure_is_intact(rig.store)));
     /* The reader refuses a frame that saves nothing, without decoding it. */
     if (patches.size == 0 && frame.size < value_bytes)
         ASSERT(is_readable == decodes && decode_count == 2);
@@ -172,13 +196,13 @@ static const struct seed {
     uint8_t patches[PATCHES_MAX][PATCH_BYTES];
 } seeds[] = {
     { "run", 0, 60000, 1, 0, { { 0 } } },
-    { "one-row", 0, 1100, 4, 0, { { 0 } } },
-    { "one-row-encrypted", INPUT_ENCRYPTED, 1100, 4, 0, { { 0 } } },
-    { "two-rows", 0, 9000, 16, 0, { { 0 } } },
-    { "two-rows-encrypted", INPUT_ENCRYPTED, 9000, 16, 0, { { 0 } } },
-    { "header", 0, 2000, 1, 2, { { PATCH_BYTE, 0, 1, 0, 9 }, { PATCH_BYTE, 0, 8, 0, 0xff } } },
-    { "resized", 0, 9000, 16, 2, { { PATCH_BYTE, 0, 2, 0, 0x10 }, { PATCH_RESIZE, 1, 9, 0, 0 } } },
-    { "removed", INPUT_ENCRYPTED, 9000, 16, 1, { { PATCH_REMOVE, 1, 0, 0, 0 } } },
+    { "one-block", 0, 1100, 4, 0, { { 0 } } },
+    { "one-block-encrypted", INPUT_ENCRYPTED, 1100, 4, 0, { { 0 } } },
+    { "two-blocks", 0, 9000, 16, 0, { { 0 } } },
+    { "two-blocks-encrypted", INPUT_ENCRYPTED, 9000, 16, 0, { { 0 } } },
+    { "header", 0, 2000, 1, 2, { { PATCH_BYTE, 2, 13, 0, 9 }, { PATCH_BYTE, 2, 20, 0, 0xff } } },
+    { "resized", 0, 9000, 16, 2, { { PATCH_BYTE, 2, 14, 0, 16 }, { PATCH_RESIZE, 4, 9, 0, 0 } } },
+    { "removed", INPUT_ENCRYPTED, 9000, 16, 1, { { PATCH_REMOVE, 4, 0, 0, 0 } } },
 };
 
 static void record_seeds(fuzz_seed_fn *add, void *owner)
@@ -191,7 +215,7 @@ static void record_seeds(fuzz_seed_fn *add, void *owner)
             value[i] = (uint8_t)('a' + prng_below(&prng, s->letter_count));
         size_t frame_bytes;
         uint8_t *frame = __real_compress_value(slice_of(value, s->value_bytes), &frame_bytes);
-        ASSERT(frame != NULL && (frame_bytes > REV_TREE_CHUNK_BYTES) == (s->letter_count == 16));
+        ASSERT(frame != NULL && (frame_bytes > BLOCK_BYTES) == (s->letter_count == 16));
         w.size = 0;
         fuzz_put_u8(&w, s->flags);
         fuzz_put_u16(&w, s->value_bytes);

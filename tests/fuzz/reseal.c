@@ -6,6 +6,8 @@
 #include "proto/entry.h"
 #include "storage/journal/journal.h"
 #include "storage/snapshot/format.h"
+#include "storage/tree/key_internal.h"
+#include "storage/tree/record_row.h"
 
 /* Offsets from proto/entry.h and storage/journal/format.h. */
 enum {
@@ -89,4 +91,23 @@ void reseal_journal(uint8_t *bytes, size_t size, const struct journal_owner *own
         else if (memcmp(page + PAGE_AT_MAGIC, "HFJ-", 4) == 0)
             reseal_front(page, JOURNAL_ALIGN_BYTES);
     }
+}
+
+void reseal_key_row(struct slice row_key, uint8_t *row, size_t size)
+{
+    if (size >= sizeof(uint32_t))
+        put_le32(row + size - sizeof(uint32_t), key_row_checksum(row_key, row, size));
+}
+
+void reseal_record(struct kv_revision mod, uint8_t *bytes, size_t size)
+{
+    struct kv_record record = { .mod = mod };
+    uint32_t key_bytes;
+    size_t header_bytes;
+    if (record_row_decode(slice_of(bytes, size), &record, &key_bytes, &header_bytes) != STORE_OK ||
+        size - header_bytes != (uint64_t)key_bytes + record.value_bytes)
+        return;
+    record.key = slice_of(bytes + header_bytes, key_bytes);
+    record.value = slice_of(bytes + header_bytes + key_bytes, record.value_bytes);
+    put_le64(bytes + header_bytes - sizeof record.checksum, kv_record_checksum(&record));
 }

@@ -3,6 +3,7 @@
 #define TESTS_FUZZ_RESEAL_H
 
 #include "storage/journal/format.h"
+#include "storage/memory/record.h"
 
 /* Seals consecutive log entries for as long as their lengths are plausible. */
 void reseal_entries(uint8_t *bytes, size_t size);
@@ -17,5 +18,11 @@ void reseal_chunk(uint8_t *bytes, size_t size);
 
 /* Stores in the first 8 bytes the checksum of everything after them. */
 void reseal_front(uint8_t *bytes, size_t size);
+
+/* Seals a row of the key tree. */
+void reseal_key_row(struct slice row_key, uint8_t *row, size_t size);
+
+/* Seals a plain record of the rev tree, provided that it otherwise decodes. */
+void reseal_record(struct kv_revision mod, uint8_t *bytes, size_t size);
 
 #endif

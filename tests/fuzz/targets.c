@@ -8,7 +8,8 @@ const struct fuzz_target *const fuzz_targets[] = {
     &fuzz_config,     &fuzz_membership, &fuzz_bootstrap,     &fuzz_options,        &fuzz_request,
     &fuzz_http2,      &fuzz_row,        &fuzz_json,          &fuzz_etcd_file,      &fuzz_container,
     &fuzz_s3,         &fuzz_member,     &fuzz_tokens,        &fuzz_gunzip,         &fuzz_record,
-    &fuzz_compressed, &fuzz_etcd_rows,  &fuzz_etcd_wal,      &fuzz_kubernetes,
+    &fuzz_compressed, &fuzz_etcd_rows,  &fuzz_etcd_wal,      &fuzz_kubernetes,     &fuzz_summaries,
+    &fuzz_key_blocks, &fuzz_old_store,  &fuzz_record_blocks,
 };
 const size_t fuzz_target_count = sizeof fuzz_targets / sizeof fuzz_targets[0];
 
