@@ -173,7 +173,7 @@ enum store_err rev_block_seek(const struct rev_block *b, struct kv_revision mod,
 uint32_t rev_block_next_live(const struct rev_block *b, uint32_t at)
 {
     for (; at < b->count; at += 8 - at % 8) {
-        unsigned bits = b->live[at / 8] >> at % 8;
+        unsigned bits = (unsigned)b->live[at / 8] >> at % 8;
         if (bits != 0)
             return (uint32_t)min_u64(at + (unsigned)__builtin_ctz(bits), b->count);
     }
