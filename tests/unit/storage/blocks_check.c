@@ -6,7 +6,7 @@
 
 static void zeros_check(const uint8_t *from, const uint8_t *end)
 {
-    ASSERT(from <= end);
+    ASSERT(from != nullptr && from <= end);
     ASSERT(from == end || (*from == 0 && memcmp(from, from + 1, (size_t)(end - from) - 1) == 0));
 }
 

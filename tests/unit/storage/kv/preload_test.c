@@ -140,20 +140,25 @@ Test(preload, damaged_indexes_never_lead_out_of_the_file)
     enum { ROUNDS = 100, INDEX_BYTES = 800 };
     struct rev_cursor cursor = {};
     struct kv_revision mods[KV_BATCH_MAX];
+    off_t indexes[KV_BATCH_MAX]; /* in the file */
     struct prng prng = prng_seeded(2);
     int fd;
     cr_assert_eq(mdb_env_get_fd(rig.kv->trees.env, &fd), 0);
     for (size_t i = 0; i < batch.count; i++)
         mods[i] = batch.records[i].mod;
     cr_assert_eq(rev_cursor_open(&cursor, view->txn, rig.kv->trees.rev), STORE_OK);
+    for (size_t i = 0; i < batch.count; i++) {
+        struct rev_piece piece;
+        cr_assert_eq(rev_cursor_find(&cursor, mods[i], &piece), STORE_OK);
+        indexes[i] = cursor.range.block.data - (const uint8_t *)map;
+    }
     for (int round = 0; round < ROUNDS; round++) {
         rev_cursor_preload(&cursor, mods, batch.count);
         cr_assert_gt(requested_count, 0);
-        for (size_t page = 0; page < PAGES_MAX; page++) {
+        for (size_t i = 0; i < batch.count; i += 8) {
             uint64_t noise = prng_next(&prng);
-            size_t at = BLOCK_TREE_HEADER_BYTES + prng_below(&prng, INDEX_BYTES);
-            if (is_requested[page])
-                cr_assert_eq(pwrite(fd, &noise, 8, (off_t)(page * tree.ms_psize + at)), 8);
+            off_t at = indexes[i] + (off_t)prng_below(&prng, INDEX_BYTES);
+            cr_assert_eq(pwrite(fd, &noise, 8, at), 8);
         }
     }
     rev_cursor_close(&cursor);

@@ -223,10 +223,10 @@ static void flush(bool is_last)
             is_last || below(3) == 0 ? to : between(f.state.compact_revision, to);
     if (!is_last) {
         f.compact_rows_max = below(2) == 0 ? UINT64_MAX : 1 + below(400);
-        f.sweep_bytes_max = below(2) == 0 ? 0 : 4 << (8 + below(6));
+        f.sweep_bytes_max = below(2) == 0 ? 0 : 4U << (8 + below(6));
         f.lacks_disk_space = below(8) == 0;
         f.reclaim = below(20) == 0;
-        calls_left = below(4) == 0 ? 1 + below(4 << below(6)) : 0;
+        calls_left = below(4) == 0 ? 1 + below(4U << below(6)) : 0;
     }
     flush_run(&f);
     memtable_unref(memtable);
