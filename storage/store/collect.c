@@ -8,7 +8,6 @@
 
 enum : uint32_t {
     RUN_MAX = 16,
-    SLACK_SHARE = 32,      /* of a block that has just been filled, at most */
     BYTES_PER_COST = 2048, /* a rewrite's cost against the flush's budget */
 };
 
@@ -33,7 +32,7 @@ struct run {
 
 static uint64_t packed_bytes(const struct store *s, const struct block_range *range)
 {
-    return s->collect.is_in_keys ? key_block_packed_bytes(range) : range->live_bytes;
+    return s->collect.is_in_keys ? key_block_packed_bytes(range) : rev_block_packed_bytes(range);
 }
 
 /* Chooses the run that begins at `range` and gains the most. */
@@ -41,7 +40,7 @@ static enum store_err run_choose(const struct store *s, MDB_cursor *cursor,
                                  struct block_range range, struct run *ret_run)
 {
     const int64_t percent = gain_percent[s->collect.effort];
-    const uint64_t capacity = s->block_bytes - s->block_bytes / SLACK_SHARE;
+    const uint64_t capacity = s->block_bytes;
     const bool purges = s->collect.effort == STORE_COLLECT_PURGE;
     bool is_sparse = 100 * (int64_t)packed_bytes(s, &range) <= (100 - percent) * (int64_t)capacity;
     *ret_run = (struct run){ .last = block_position_copy(range.last) };

@@ -10,6 +10,7 @@
 
 /* A busy store cycles through this much without any compaction, as flushes replace its pages. */
 enum { SPARSE_BYTES_MIN = 32 << 20 };
+enum { URGENT_BYTES_MIN = 4 << 20 }; /* the least that is worth a pass on a full disk */
 
 /* Writes the records in insertion order, which is revision order, so that rows are appended. */
 static enum store_err revs_write(struct store_writer *w, const struct memtable *memtable)
@@ -105,7 +106,8 @@ static enum store_err cleanup(struct store_writer *w, struct store_flush *flush)
 {
     struct store *s = w->store;
     if (flush->reclaim && !s->is_reclaiming) {
-        store_collect_begin(s, flush->is_automatic ? STORE_COLLECT_THOROUGH : STORE_COLLECT_PURGE);
+        bool purges = !flush->is_automatic || flush->lacks_disk_space;
+        store_collect_begin(s, purges ? STORE_COLLECT_PURGE : STORE_COLLECT_THOROUGH);
         store_repack_all(s);
     }
     s->is_reclaiming = flush->reclaim_pending = flush->reclaim;
@@ -210,16 +212,20 @@ static bool membership_copy(struct store *s)
     return true;
 }
 
-/* Free pages are worth keeping if the writes between two compactions will reuse them, unless
- * the disk needs them. */
+/* Free pages are worth keeping if the writes between two compactions will reuse them, and a few
+ * dead rows are not worth a rewrite. That changes when the disk needs the space. What a reclaim
+ * could not return does not count then, or it would run after every flush. */
 static void cleanup_schedule(struct store *s, const struct store_flush *flush)
 {
-    uint64_t free_bytes = s->usage.file_bytes - s->usage.in_use_bytes;
+    uint64_t in_use_bytes = s->usage.in_use_bytes;
+    uint64_t spare_bytes = s->usage.file_bytes - in_use_bytes;
     s->has_cleanup = s->collect.is_pending || s->repack.rows_owed > 0 || s->is_reclaiming;
-    if (flush->reclaim || free_bytes <= s->usage.in_use_bytes / 8 + SPARSE_BYTES_MIN)
-        s->reclaim_us = 0;
-    else if (flush->lacks_disk_space)
+    s->spare_bytes_left = flush->reclaim ? spare_bytes : min_u64(s->spare_bytes_left, spare_bytes);
+    if (flush->lacks_disk_space &&
+        spare_bytes - s->spare_bytes_left > in_use_bytes / 64 + URGENT_BYTES_MIN)
         s->reclaim_us = s->began_us;
+    else if (flush->reclaim || spare_bytes <= in_use_bytes / 8 + SPARSE_BYTES_MIN)
+        s->reclaim_us = 0;
     else if (s->reclaim_us == 0)
         s->reclaim_us = s->began_us + STORE_SPARSE_US;
 }

@@ -83,6 +83,19 @@ enum store_err rev_block_open(const struct block_range *range, struct rev_block 
     return STORE_OK;
 }
 
+uint64_t rev_block_packed_bytes(const struct block_range *range)
+{
+    struct rev_block b;
+    if (range->live_bytes == 0 || rev_block_open(range, &b) != STORE_OK || b.count == 0)
+        return range->live_bytes;
+    uint64_t size = range->block.size;
+    uint64_t used = (uint64_t)range->live_bytes + range->dead_bytes;
+    uint64_t checks = index_bytes(b.count) - b.count * ENTRY_BYTES;
+    bool is_full = b.count == REV_BLOCK_PIECES_MAX ||
+                   used + checks + ENTRY_BYTES + CHECK_BYTES + size / REV_BLOCK_WHOLE_SHARE >= size;
+    return (is_full ? size : used + checks) * range->live_bytes / used;
+}
+
 static uint64_t entry_at(const struct rev_block *b, uint32_t at)
 {
     return get_le64(b->index + entry_offset(at));

@@ -19,7 +19,11 @@
 #include "storage/memory/record.h"
 #include "storage/tree/block_tree.h"
 
-enum : uint32_t { REV_BLOCK_PIECES_MAX = 8192, REV_BLOCK_GROUP_PIECES = 16 };
+enum : uint32_t {
+    REV_BLOCK_PIECES_MAX = 8192,
+    REV_BLOCK_GROUP_PIECES = 16,
+    REV_BLOCK_WHOLE_SHARE = 32, /* a record of up to this share of a block is not split */
+};
 
 struct rev_piece {
     struct kv_revision mod;
@@ -55,6 +59,10 @@ struct rev_block {
 /* Reads only the summary. A range without a block has no pieces. */
 enum store_err rev_block_open(const struct block_range *range, struct rev_block *ret_block)
     MUST_USE;
+
+/* Estimates from the summary how much of a block the live pieces would take after a rewrite. Unlike
+ * live_bytes, this includes their share of the slack that a full block has. */
+uint64_t rev_block_packed_bytes(const struct block_range *range);
 
 /* Returns the first piece at or after mod, or the count. It trusts the index, which is safe for a
  * caller that expects mod itself and verifies its record. */

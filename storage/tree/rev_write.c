@@ -53,9 +53,8 @@ static enum store_err block_end(struct rev_writer *w, const struct block_positio
 /* A small record stays whole, because it is then read without a copy. */
 static enum store_err piece_add(struct rev_writer *w, struct rev_piece piece)
 {
-    constexpr size_t WHOLE_SHARE = 32;
     bool stays_whole = piece.offset == 0 && w->builder.count > 0 &&
-                       piece.record_bytes <= w->builder.block_bytes / WHOLE_SHARE;
+                       piece.record_bytes <= w->builder.block_bytes / REV_BLOCK_WHOLE_SHARE;
     for (struct slice rest = piece.bytes; rest.size > 0;) {
         size_t space = rev_builder_space(&w->builder, piece.mod);
         if (space == 0 || (stays_whole && space < piece.record_bytes)) {

@@ -18,6 +18,7 @@ enum : uint32_t { KEYS_MAX = 40000, VALUE_BYTES_MAX = 8000 };
 static struct store_rig rig;
 static int64_t revision = 1;
 static struct kv_record newest[KEYS_MAX]; /* only the numbers are valid */
+static const char *prefix = "key";
 static size_t value_bytes = 200;
 static bool lacks_disk_space;
 
@@ -65,7 +66,7 @@ static void keys_change(uint32_t first, uint32_t end, uint32_t stride, bool dele
     struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (uint32_t i = first; i < end; i += stride) {
         char text[16];
-        struct slice key = slice_of(text, (size_t)snprintf(text, sizeof text, "key%05u", i));
+        struct slice key = slice_of(text, (size_t)snprintf(text, sizeof text, "%s%05u", prefix, i));
         struct kv_revision mod = { .main = ++revision };
         for (size_t at = 0; at < value_bytes; at += 8)
             put_le64(value + at, value_word(revision, at));
@@ -175,6 +176,42 @@ Test(collect, full_blocks_of_long_keys_are_not_rewritten_again)
     disk_calls_watch(on_call);
     compact();
     cr_assert(written_bytes > 0 && written_bytes < BLOCK_TREE_BYTES_MAX);
+}
+
+/* These blocks end at their limit of pieces, with a tenth of their space unused. */
+Test(collect, slow_full_blocks_of_records_are_not_rewritten_again)
+{
+    prefix = "";
+    value_bytes = 0;
+    for (int round = 0; round < 8; round++)
+        keys_change(0, KEYS_MAX, 1, false);
+    disk_calls_watch(on_call);
+    for (int pass = 0; pass < 2; pass++) {
+        written_bytes = 0;
+        for (int flushes = 0; flush(nullptr, false, true).reclaim_pending;)
+            cr_assert_lt(++flushes, 20);
+    }
+    cr_assert_lt(written_bytes, BLOCK_TREE_BYTES_MAX, "%lu", written_bytes);
+}
+
+/* No rewrite of these blocks would otherwise be worthwhile. */
+Test(collect, slow_a_little_garbage_is_returned_once_disk_space_is_low)
+{
+    value_bytes = VALUE_BYTES_MAX;
+    rig.io.now_us = 1000;
+    keys_change(0, 22000, 1, false);
+    keys_change(0, 22000, 20, true);
+    compact();
+    cr_assert_gt(stats(false).dead_bytes, store_usage(rig.store).in_use_bytes / 25);
+    lacks_disk_space = true;
+    int flushes = 0;
+    do {
+        cr_assert_lt(++flushes, 40);
+        flush(nullptr, false, false);
+    } while (store_wants_cleanup(rig.store));
+    cr_assert_eq(stats(false).dead_bytes, 0);
+    flush(nullptr, false, false);
+    cr_assert_not(store_wants_cleanup(rig.store));
 }
 
 Test(collect, slow_old_garbage_is_returned_once_disk_space_is_low)
