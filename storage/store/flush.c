@@ -218,7 +218,7 @@ static bool membership_copy(struct store *s)
 static void cleanup_schedule(struct store *s, const struct store_flush *flush)
 {
     uint64_t in_use_bytes = s->usage.in_use_bytes;
-    uint64_t spare_bytes = s->usage.file_bytes - in_use_bytes;
+    uint64_t spare_bytes = s->usage.spare_bytes;
     s->has_cleanup = s->collect.is_pending || s->repack.rows_owed > 0 || s->is_reclaiming;
     s->spare_bytes_left = flush->reclaim ? spare_bytes : min_u64(s->spare_bytes_left, spare_bytes);
     if (flush->lacks_disk_space &&

@@ -180,6 +180,9 @@ const struct store_state *store_published(const struct store *s);
 struct store_usage {
     uint64_t file_bytes;
     uint64_t in_use_bytes; /* at most file_bytes; excludes dead rows and the slack of blocks */
+    /* Dead rows and free pages that cleanup could make available again. Without holes, that
+     * excludes the free pages, which writes reuse, and none of it counts in file_bytes. */
+    uint64_t spare_bytes;
     uint64_t log_bytes;
     uint64_t key_tree_bytes; /* the key index's part of in_use_bytes */
 };

@@ -80,11 +80,13 @@ struct store_usage store_usage_measure(struct store *s)
     uint64_t held_bytes = (pages - min_u64(free_pages, pages)) * STORE_PAGE_BYTES;
     uint64_t log_bytes = log_pages * STORE_PAGE_BYTES;
     uint64_t in_use_bytes = held_bytes - log_bytes - rev_waste - key_waste;
+    uint64_t spare_bytes = rev_waste + key_waste - slack;
+    if (!s->lacks_holes)
+        spare_bytes += disk_bytes(s, pages * STORE_PAGE_BYTES, held_bytes) - held_bytes;
     return (struct store_usage){
-        .file_bytes = s->lacks_holes
-                          ? in_use_bytes
-                          : disk_bytes(s, pages * STORE_PAGE_BYTES, held_bytes) - log_bytes - slack,
+        .file_bytes = in_use_bytes + (s->lacks_holes ? 0 : spare_bytes),
         .in_use_bytes = in_use_bytes,
+        .spare_bytes = spare_bytes,
         .log_bytes = log_bytes,
         .key_tree_bytes = key_pages * STORE_PAGE_BYTES - key_waste,
     };

@@ -195,7 +195,7 @@ Test(collect, slow_full_blocks_of_records_are_not_rewritten_again)
 }
 
 /* No rewrite of these blocks would otherwise be worthwhile. */
-Test(collect, slow_a_little_garbage_is_returned_once_disk_space_is_low)
+static void little_garbage_expect_collected(void)
 {
     value_bytes = VALUE_BYTES_MAX;
     rig.io.now_us = 1000;
@@ -212,6 +212,18 @@ Test(collect, slow_a_little_garbage_is_returned_once_disk_space_is_low)
     cr_assert_eq(stats(false).dead_bytes, 0);
     flush(nullptr, false, false);
     cr_assert_not(store_wants_cleanup(rig.store));
+}
+
+Test(collect, slow_a_little_garbage_is_returned_once_disk_space_is_low)
+{
+    little_garbage_expect_collected();
+}
+
+/* The file cannot shrink, but it must not grow while it holds dead rows. */
+Test(collect, slow_garbage_is_collected_on_a_full_disk_without_holes)
+{
+    rig.store->lacks_holes = true;
+    little_garbage_expect_collected();
 }
 
 Test(collect, slow_old_garbage_is_returned_once_disk_space_is_low)
