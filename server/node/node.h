@@ -390,6 +390,7 @@ struct node_counters {
     uint64_t leader_changes;
     uint64_t reads_served; /* linearizable reads only */
     uint64_t flushes;
+    uint64_t cleanups; /* jobs between flushes that compact or reclaim */
     uint64_t journal_writes;
     uint64_t journal_written_bytes;
     uint64_t compaction_backlog; /* revisions that are compacted, but not yet removed */

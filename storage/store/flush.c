@@ -105,8 +105,10 @@ static uint64_t tables_clean_max(const struct store_flush *flush)
 static enum store_err cleanup(struct store_writer *w, struct store_flush *flush)
 {
     struct store *s = w->store;
-    if (flush->reclaim && !s->is_reclaiming) {
-        bool purges = !flush->is_automatic || flush->lacks_disk_space;
+    bool purges = !flush->is_automatic || flush->lacks_disk_space;
+    if (flush->reclaim && (!s->is_reclaiming || (purges && !s->is_purging))) {
+        s->is_purging = purges;
+        s->reclaim_page = 0;
         store_collect_begin(s, purges ? STORE_COLLECT_PURGE : STORE_COLLECT_THOROUGH);
         store_repack_all(s);
     }

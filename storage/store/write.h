@@ -99,6 +99,7 @@ struct store {
     struct store_repack repack;
     struct store_collect collect;
     bool is_reclaiming;    /* a reclaim has begun, and is not complete */
+    bool is_purging;       /* it drops all dead rows */
     uint64_t reclaim_page; /* where it resumes (reclaim.h) */
     bool lacks_holes;      /* the file system has refused to punch one */
     struct store_state next;

@@ -287,6 +287,25 @@ Test(collect, defragment_leaves_no_compacted_value_in_the_file)
     cr_assert_eq(first_value_count(KEYS, STRIDE), 0);
 }
 
+/* The last third of the blocks is not worth a rewrite, so the automatic pass would leave it. */
+Test(collect, slow_defragment_during_an_automatic_reclaim_drops_every_dead_row)
+{
+    value_bytes = VALUE_BYTES_MAX;
+    rig.io.now_us = 1000;
+    keys_change(0, 30000, 1, false);
+    keys_change(0, 20000, 3, true);
+    keys_change(20000, 30000, 300, true);
+    compact();
+    rig.io.now_us += STORE_SPARSE_US;
+    struct store_flush f = store_rig_flush_of(&rig, nullptr, nullptr, 0);
+    f.compact_rows_max = 1;
+    cr_assert_eq(store_rig_flush(&rig, &f), STORE_OK);
+    cr_assert(f.is_automatic && f.reclaim_pending);
+    for (int flushes = 0; flush(nullptr, false, true).reclaim_pending;)
+        cr_assert_lt(++flushes, 40);
+    cr_assert_eq(stats(false).dead_bytes, 0);
+}
+
 /* ---- scans ---- */
 
 /* Returns the number of rows that a scan of all keys meets, including tombstones. */
