@@ -15,9 +15,9 @@ from harness.faults import small_disk
 from harness.metrics import metric
 from harness.rpc import Client
 from harness.saved import DATA, SavedNode, SavedSite, key_flags, served
+from harness.store_conversion import CONVERTED, interrupt_conversion, run_traced, store_of
 from save_sites import start, three_members
 
-CONVERTED = "converted the store"
 NO_SPACE, CORRUPT = 6, 7
 
 
@@ -34,10 +34,6 @@ def single_member(directory, name="1.0"):
     return SavedNode("old", str(directory), *(key_flags(directory) if "encrypted" in name else []))
 
 
-def store_of(node):
-    return pathlib.Path(node.member_dir, "snap")
-
-
 def data_of(node):
     member = pathlib.Path(node.member_dir)
     files = [*member.glob("journal/*"), *member.glob("snap/*"), *member.glob("repair"), *member.glob("store.*")]
@@ -49,20 +45,6 @@ def damage(node):
     file = store_of(node) / "db"
     assert b"second 100" in file.read_bytes()
     file.write_bytes(file.read_bytes().replace(b"second 100", b"second 101"))
-
-
-def run_traced(node, *options):
-    """Runs the node under strace, which must end it. Returns the exit code."""
-    command = node.command()
-    node.command = lambda: ["env", "ASAN_OPTIONS=detect_leaks=0", "strace", "-o", os.devnull, *options, *command]
-    code = node.start().wait_exit()
-    del node.command
-    return code
-
-
-def interrupt_conversion(node, name):
-    """Sends that signal after the first steps."""
-    return run_traced(node, "-P", store_of(node) / "db.converting", f"--inject=fdatasync:signal={name}:when=6")
 
 
 def percentages(node):

@@ -8,13 +8,13 @@ import signal
 
 import pytest
 
-from e2e.test_store_conversion import CONVERTED, interrupt_conversion, run_traced, store_of
 from harness.cluster import HOLDFASTD, Cluster, holdfastctl, wait_until
 from harness.faults import flush
 from harness.history import RC2, Version
 from harness.metrics import metric
 from harness.rpc import Client, Put, txn
 from harness.saved import fill_journal, fill_store, key_flags, served, without
+from harness.store_conversion import CONVERTED, interrupt_conversion, run_traced, store_of
 
 OLD = Version(RC2)
 NEWER = 11
@@ -86,6 +86,8 @@ def test_a_snapshot_that_the_old_version_has_committed_is_installed():
         for node in n1, n2, n1, n2:  # the second flush trims the log
             holdfastctl(n1.endpoint, "put", "key", "value")
             flush(node)
+        for node in n1, n2:  # or they could send the log from memory
+            restart_with(node, OLD.holdfastd)
         assert run_traced(n3, "-f", "-P", store_of(n3), "--inject=/^rename:signal=KILL") == -signal.SIGKILL
         assert pathlib.Path(n3.member_dir, "store.new").exists()
         n3.program = HOLDFASTD
