@@ -1,5 +1,6 @@
 """Renders the tables in docs/performance.md and the README from the results of a run."""
 
+import methods.table
 import rows
 from comparison import ETCD, HOLDFAST, Comparison
 
@@ -115,6 +116,11 @@ def about_text(about):
     if settings["scale"] != 1:
         lines.append(f"**The million keys were scaled by {settings['scale']:g}.**")
     return "\n".join(lines)
+
+
+def methods_report(results):
+    lines = [[cell if isinstance(cell, str) else number(cell) for cell in line] for line in methods.table.lines(results)]
+    return "### Every method\n" + markdown(methods.table.HEADS, lines) if lines else ""
 
 
 def sustained_report(results):

@@ -4,7 +4,10 @@ A scenario is a fresh cluster with preloaded keys, on which its workloads run in
 shows one metric of a workload.
 """
 
+import fnmatch
 from dataclasses import dataclass
+
+import methods.table
 
 MILLION = 1_000_000
 
@@ -127,6 +130,7 @@ GROUPS = {
     "short": (LIMIT, *(w.name for s in SCENARIOS for w in s.workloads), *(w.name for w in SITES), SITES_JOIN),
     "long": LONG,
     "sustained": tuple(w.name for w in SUSTAINED),
+    "methods": methods.table.NAMES,
 }
 NAMES = tuple(name for group in GROUPS.values() for name in group)
 
@@ -277,7 +281,7 @@ class UnknownWorkload(Exception):
 
 
 def chosen(names):
-    """Parses a list of workloads or groups, separated by spaces or commas. An empty list selects all."""
+    """Parses a list of workloads, wildcards or groups, separated by spaces or commas. An empty list selects all."""
     words = set(names.replace(",", " ").split())
     if not words:
         return set(NAMES)
@@ -285,8 +289,8 @@ def chosen(names):
     for word in words:
         if word in GROUPS:
             picked.update(GROUPS[word])
-        elif word in NAMES:
-            picked.add(word)
+        elif matches := fnmatch.filter(NAMES, word):
+            picked.update(matches)
         else:
             raise UnknownWorkload(f"unknown workload {word}; choose from: {' '.join((*GROUPS, *NAMES))}")
     return picked

@@ -1,0 +1,1 @@
+"""Times every method on both systems, one call at a time (docs/internals/benchmarks.md#every-method)."""
