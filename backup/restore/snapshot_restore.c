@@ -10,6 +10,8 @@
 #include "backup/restore/build.h"
 #include "backup/restore/etcd_entry.h"
 #include "backup/restore/etcd_tables.h"
+#include "backup/restore/import_queue.h"
+#include "backup/restore/wait.h"
 #include "rpc/loop/loop.h"
 #include "state/machine/machine.h"
 #include "storage/disk/layout.h"
@@ -34,6 +36,7 @@ struct restore {
     struct etcd_file file;
     struct memtable *rows; /* rows other than the keys */
     struct snapshot_import *import;
+    struct import_queue *queue;
     struct store_state state;
     uint64_t rows_bytes; /* counted by the first pass */
     enum restore_stage stage;
@@ -78,21 +81,33 @@ static bool source_open(struct restore *r)
            error_set(r->error, "cannot open %.300s: %s", source, strerror(errno));
 }
 
-static void on_check_progress(void *owner, uint64_t bytes)
+struct hash_job {
+    struct io_job job;
+    const struct restore *restore;
+    struct wait wait;
+    enum trailer_verdict verdict;
+    struct error error;
+};
+
+static void hash_run(struct io_job *job)
 {
-    const struct restore *r = owner;
-    if (r->options->progress != NULL)
-        r->options->progress(r->options->progress_owner, RESTORE_CHECK_FILE, bytes,
-                             r->file.file_bytes);
+    struct hash_job *h = LIST_ENTRY(job, struct hash_job, job);
+    const struct restore *r = h->restore;
+    if (!r->options->skip_hash_check && r->source_lock_fd < 0)
+        h->verdict = trailer_check(r->io, r->source_fd, r->file.file_bytes, NULL, NULL, &h->error);
 }
 
-static bool hash_check(struct restore *r)
+static void hash_done(struct io_job *job)
+{
+    wait_end(&LIST_ENTRY(job, struct hash_job, job)->wait);
+}
+
+static bool hash_await(struct restore *r, const struct hash_job *h)
 {
     const char *source = r->options->source;
-    if (r->options->skip_hash_check || r->source_lock_fd >= 0)
-        return true;
-    struct error error;
-    switch (trailer_check(r->io, r->source_fd, r->file.file_bytes, on_check_progress, r, &error)) {
+    bool is_over = wait_for(&h->wait);
+    ASSERT(is_over); /* or the job would outlive the caller's frame */
+    switch (h->verdict) {
     case TRAILER_INTACT:
         return true;
     case TRAILER_NO_HASH:
@@ -102,9 +117,9 @@ static bool hash_check(struct restore *r)
                          source);
     case TRAILER_DAMAGED:
         return error_set(r->error, "%.200s is damaged: %s; use another snapshot", source,
-                         error.message);
+                         h->error.message);
     case TRAILER_UNREADABLE:
-        return error_set(r->error, "%.200s cannot be read: %s", source, error.message);
+        return error_set(r->error, "%.200s cannot be read: %s", source, h->error.message);
     case TRAILER_NO_MEMORY:
         break;
     }
@@ -194,10 +209,16 @@ static bool file_read(struct restore *r)
     enum bolt_err err = etcd_file_open(&r->file, r->io, r->source_fd);
     if (err != BOLT_OK)
         return file_fail(r, err);
-    if (!hash_check(r) || !log_check(r))
+    if (!log_check(r))
         return false;
+    /* The hash is checked meanwhile, and describes damage better than the rows can. */
+    struct hash_job hash = { .restore = r,
+                             .wait = { .loop = r->options->directory.loop },
+                             .verdict = TRAILER_INTACT };
+    io_job_start(r->io, &hash.job, IO_POOL_READ, hash_run, hash_done);
     err = etcd_tables_read(&r->file, &r->rows);
-    return err == BOLT_OK ? import_open(r) : file_fail(r, err);
+    bool is_read = err == BOLT_OK ? import_open(r) : file_fail(r, err);
+    return hash_await(r, &hash) && is_read;
 }
 
 /* ---- the restore ---- */
@@ -205,7 +226,7 @@ static bool file_read(struct restore *r)
 static bool on_next_chunk(void *owner, struct slice *ret_chunk, bool *ret_last)
 {
     struct restore *r = owner;
-    enum bolt_err err = snapshot_import_next(r->import, ret_chunk, ret_last);
+    enum bolt_err err = import_queue_next(r->queue, ret_chunk, ret_last);
     return err == BOLT_OK || file_fail(r, err);
 }
 
@@ -215,6 +236,9 @@ static bool run(struct restore *r)
     if (!directory_open(&r->directory, &o->directory, 0, r->error) || !file_read(r) ||
         !directory_begin(&r->directory))
         return false;
+    r->queue = import_queue_new(o->directory.loop, r->import);
+    if (r->queue == NULL)
+        return error_set(r->error, "out of memory");
     const struct build_options build = { .loop = o->directory.loop,
                                          .data_dir = r->directory.path,
                                          .snapshot_id = SNAPSHOT_ID,
@@ -227,6 +251,7 @@ static bool run(struct restore *r)
 
 static void done(struct restore *r)
 {
+    import_queue_free(r->queue);
     snapshot_import_close(r->import);
     memtable_unref(r->rows);
     if (r->source_fd >= 0)

@@ -11,8 +11,7 @@
 #include "base/error.h"
 
 enum restore_stage {
-    RESTORE_CHECK_FILE, /* checks the file's hash */
-    RESTORE_READ_ROWS,  /* reads all rows, before anything is written */
+    RESTORE_READ_ROWS, /* reads all rows and checks the file's hash, before anything is written */
     RESTORE_WRITE_ROWS,
 };
 
@@ -22,7 +21,7 @@ struct restore_options {
     const int *exported_fd;  /* borrowed; if set, a snapshot that is read instead of `source` */
     bool skip_hash_check;    /* for a copy of a database, which has no hash */
     uint64_t bump_revisions; /* 0: revisions continue unchanged */
-    /* Reports bytes out of a total; may be NULL. */
+    /* Reports bytes out of a total, on one thread at a time; may be NULL. */
     void (*progress)(void *owner, enum restore_stage stage, uint64_t bytes, uint64_t total);
     void *progress_owner;
 };

@@ -29,6 +29,7 @@ struct upload {
     bool has_next;              /* another upload is queued */
     uint64_t requested_index;   /* see archive_request_base */
     uint64_t pace_ms;           /* earliest start of the next file */
+    uint64_t paced_index;       /* the applied index when the last file was stored */
     uint64_t verified_ms;       /* 0: no verification record was found */
     uint32_t repairs;           /* base backups for failed verifications, since a quiet interval */
     uint32_t repairs_if_stored; /* decided at the start: a scan may see the manifest before us */

@@ -207,11 +207,21 @@ static void on_stored(struct archive *a)
     }
 }
 
+static bool is_requested(const struct archive *a)
+{
+    return a->wanted.base_index < a->upload.requested_index &&
+           node_status(a->options.node).applied_index >= a->upload.requested_index;
+}
+
 static void on_put(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
     struct base_writer *w = &a->upload.writer;
-    if (ok)
+    uint64_t applied_index = node_status(a->options.node).applied_index;
+    /* An operator is waiting, and no client has written since the last file. */
+    bool is_unthrottled = is_requested(a) && applied_index == a->upload.paced_index;
+    a->upload.paced_index = applied_index;
+    if (ok && !is_unthrottled)
         a->upload.pace_ms =
             io_now_ms(a->options.io) +
             max_u64(w->object_bytes / OBJECT_BYTES_PER_MS, w->chunks.size / ROW_BYTES_PER_MS);
@@ -224,12 +234,6 @@ static void on_put(struct repository_job *job, bool ok)
 }
 
 /* ---- turns ---- */
-
-static bool is_requested(const struct archive *a)
-{
-    return a->wanted.base_index < a->upload.requested_index &&
-           node_status(a->options.node).applied_index >= a->upload.requested_index;
-}
 
 /* The leader takes a base backup if the timeline has none, and then at every interval, or
  * sooner if its log is slow to replay. A clock that

@@ -2,12 +2,10 @@
 
 #include "base/bytes.h"
 #include "storage/snapshot/trailer.h"
-#include "storage/tree/rev.h"
 
 enum {
     SECTOR_BYTES = 512,
     REVISION_BYTES = 17,
-    ARENA_BYTES_MAX = 2 * REV_TREE_RECORD_BYTES_MAX,
 };
 
 const char *const etcd_file_buckets[ETCD_BUCKET_COUNT] = {
@@ -79,7 +77,6 @@ enum bolt_err etcd_walk_open(struct etcd_walk *walk, struct etcd_file *file)
     walk->change = (struct kv_revision){ 0 };
     walk->revision = 0;
     walk->read_bytes = 0;
-    arena_init(&walk->arena, ARENA_BYTES_MAX);
     enum bolt_err err = bolt_walk_open(&walk->rows, &file->bolt, "key", &found);
     return err == BOLT_OK && !found ? BOLT_E_FOREIGN : err;
 }
@@ -101,8 +98,7 @@ enum bolt_err etcd_walk_next(struct etcd_walk *walk, struct kv_record *ret_recor
             bolt_walk_next(&walk->rows, &walk->row_key, &walk->row_value, ret_found);
         if (err != BOLT_OK || !*ret_found)
             return err;
-        arena_reset(&walk->arena);
-        kind = etcd_row_parse(walk->row_key, walk->row_value, &walk->arena, ret_record);
+        kind = etcd_row_parse(walk->row_key, walk->row_value, ret_record);
         walk->read_bytes += walk->row_key.size + walk->row_value.size;
         if (kind != ETCD_ROW_BAD)
             walk->revision = ret_record->mod.main;
@@ -118,7 +114,6 @@ enum bolt_err etcd_walk_next(struct etcd_walk *walk, struct kv_record *ret_recor
 void etcd_walk_close(struct etcd_walk *walk)
 {
     bolt_walk_close(&walk->rows);
-    arena_done(&walk->arena);
 }
 
 /* The newest change may have been compacted away, so consider the compact revision too. A new etcd

@@ -33,7 +33,6 @@ enum bolt_err etcd_file_open(struct etcd_file *file, struct io *io, int fd) MUST
 /* Iterates over all key changes in revision order. */
 struct etcd_walk {
     struct bolt_walk rows;
-    struct arena arena;        /* for one record */
     struct kv_revision change; /* of the newest change so far */
     int64_t revision;          /* of the newest row so far; some rows contain no change */
     uint64_t read_bytes;       /* bytes of rows read so far */

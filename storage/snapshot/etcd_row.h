@@ -9,7 +9,6 @@
 #ifndef STORAGE_SNAPSHOT_ETCD_ROW_H
 #define STORAGE_SNAPSHOT_ETCD_ROW_H
 
-#include "base/arena.h"
 #include "base/assert.h"
 #include "storage/memory/record.h"
 
@@ -25,12 +24,12 @@ void etcd_row_value_pack(const struct kv_record *record, uint8_t *to);
 enum etcd_row_kind {
     ETCD_ROW_CHANGE,
     ETCD_ROW_BUMP, /* only `mod` is filled in */
-    ETCD_ROW_BAD,  /* not a row of this bucket, or larger than the arena allows */
+    ETCD_ROW_BAD,  /* not a row of this bucket, or larger than a record may be */
 };
 
-/* Parses a row, copying key and value into the arena. All other fields, including the checksum, are
- * derived from the row. */
-enum etcd_row_kind etcd_row_parse(struct slice key, struct slice value, struct arena *arena,
+/* Parses a row. The record's key and value point into `value`. All other fields, including the
+ * checksum, are derived from the row. */
+enum etcd_row_kind etcd_row_parse(struct slice key, struct slice value,
                                   struct kv_record *ret_record) MUST_USE;
 
 #endif

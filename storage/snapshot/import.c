@@ -4,7 +4,10 @@
 
 #include "base/array.h"
 #include "base/assert.h"
+#include "base/buffer.h"
+#include "base/bytes.h"
 #include "base/checksum.h"
+#include "storage/tree/compress.h"
 
 enum {
     META_ARENA_BYTES_MAX = 2 * SNAPSHOT_META_BYTES_MAX,
@@ -24,6 +27,7 @@ struct snapshot_import {
     bool is_walk_open;
     struct snapshot_chunk_header header; /* of the previous chunk */
     struct kv_record row;                /* the row being copied into chunks */
+    struct buffer compressed;            /* its value */
     uint64_t row_offset;                 /* bytes of it already copied */
     bool has_row;
     bool rows_ended;
@@ -177,6 +181,7 @@ enum bolt_err snapshot_import_open(struct snapshot_import **ret_import, struct e
     if (import == NULL)
         return BOLT_E_NOMEM;
     import->file = file;
+    import->compressed = buffer_growable(BUFFER_UNCAPPED); /* one value */
     import->options = *options;
     import->meta = (struct snapshot_meta){
         .cluster_id = options->cluster_id,
@@ -211,6 +216,7 @@ void snapshot_import_close(struct snapshot_import *import)
     if (import->is_walk_open)
         etcd_walk_close(&import->walk);
     arena_done(&import->meta_arena);
+    buffer_done(&import->compressed);
     free(import);
 }
 
@@ -227,7 +233,7 @@ static size_t row_copy(struct snapshot_import *import, uint8_t *to, size_t space
     uint8_t header[SNAPSHOT_ROW_HEADER_BYTES];
     snapshot_row_encode(header, &import->row);
     const struct slice parts[] = { slice_of(header, sizeof header), import->row.key,
-                                   import->row.value };
+                                   snapshot_row_value(&import->row) };
     uint64_t begin = 0;
     size_t copied = 0;
     for (size_t i = 0; i < sizeof parts / sizeof parts[0] && copied < space; i++) {
@@ -242,12 +248,30 @@ static size_t row_copy(struct snapshot_import *import, uint8_t *to, size_t space
         }
         begin = end;
     }
-    if (import->row_offset ==
-        SNAPSHOT_ROW_HEADER_BYTES + import->row.key.size + import->row.value.size) {
+    if (import->row_offset == parts[0].size + parts[1].size + parts[2].size) {
         import->has_row = false;
         import->header.rows_total++;
     }
     return copied;
+}
+
+/* Spares the sink the work. If memory is short, the value stays as it is. */
+static void row_compress(struct snapshot_import *import)
+{
+    struct kv_record *row = &import->row;
+    size_t frame_bytes;
+    uint8_t *frame = compress_value(row->value, &frame_bytes);
+    if (frame == NULL)
+        return;
+    buffer_truncate(&import->compressed, 0);
+    uint8_t *to = buffer_extend(&import->compressed, COMPRESSED_AT_FRAME + frame_bytes);
+    if (to != NULL) {
+        put_le32(to, row->value_bytes);
+        put_le64(to + COMPRESSED_AT_CHECKSUM, checksum(row->value, 0));
+        memcpy(to + COMPRESSED_AT_FRAME, frame, frame_bytes);
+        row->compressed = buffer_slice(&import->compressed);
+    }
+    free(frame);
 }
 
 static enum bolt_err row_next(struct snapshot_import *import)
@@ -263,6 +287,8 @@ static enum bolt_err row_next(struct snapshot_import *import)
     enum bolt_err err = etcd_walk_next(&import->walk, &import->row, &found);
     import->has_row = err == BOLT_OK && found;
     import->rows_ended = err == BOLT_OK && !found;
+    if (import->has_row)
+        row_compress(import);
     progress_report(import, import->walk.read_bytes, import->rows_ended);
     return err;
 }

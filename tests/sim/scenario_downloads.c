@@ -1,4 +1,4 @@
-/* Snapshot downloads whose client stops reading. */
+/* Snapshot downloads: their rate limit, and clients that stop reading. */
 #include "maintenance.pb-c.h"
 #include "tests/sim/scenario.h"
 
@@ -70,7 +70,22 @@ static void test_paused_download_space(struct scenario_run *s)
                     "the download ended with \"%s\"", op->response.text);
 }
 
+static void test_idle_download(struct scenario_run *s)
+{
+    const Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
+    scenario_host(s, 0)->snapshot_bytes_per_s = 128 << 10; /* a chunk per second */
+    scenario_start(s);
+    scenario_write_bulk(s, 0);
+    s->patience_ms = 20000;
+    struct scenario_op *op =
+        scenario_begin(s, 0, "/etcdserverpb.Maintenance/Snapshot", &request.base);
+    op->call.message = on_chunk;
+    scenario_expect(s, scenario_await(s, op)->is_ok, "the download failed: %s", op->response.text);
+}
+
 const struct scenario scenarios_of_downloads[] = {
+    { "idle-download", "the rate limit does not slow a snapshot while no client writes",
+      test_idle_download, .nodes = 1, .is_long = true },
     { "paused-download", "a snapshot survives a long pause of its reader, and a compaction",
       test_paused_download, .nodes = 3, .is_long = true },
     { "paused-download-space", "a paused snapshot gives way once it holds too much space",

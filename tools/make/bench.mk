@@ -9,7 +9,7 @@ bench-local: all
 
 # Compares a release build's throughput, latency and CPU time with etcd.
 # The two servers alternate on the same cores. Besides the defaults below:
-#   WORKLOADS='put-64 get-1000', short, long or sustained    ONLY=holdfast    ETCD=another reference
+#   WORKLOADS='put-64 get-1000', short, long, sustained or methods    ONLY=holdfast    ETCD=another reference
 #   CORES=0,1    TLS=yes or no, instead of both    WRITE=1 updates the documentation
 # SCALE= multiplies the data of the long and sustained workloads, and STRETCH= the duration of the latter.
 # DIR= should be on a real disk; it also keeps the data sets.

@@ -17,10 +17,11 @@ from methods.row import Row, Stage, measure
 from methods.target import Target
 from nodes import NODES, Cluster
 
+# The stages that share a cluster, with the arguments of `load` for each.
+type Stages = dict[Stage, tuple[int, int] | None]
+
 ROWS = (*requests.ROWS, *commands.ROWS, *library.ROWS)
 NAMES = tuple(row.name for row in ROWS)
-# The stages of each cluster, with the arguments of `load` for each.
-CLUSTERS = ({Stage.ARCHIVE: (0, 1), Stage.ARCHIVE_X10: (1, 10)}, {Stage.REQUESTS: (0, 10)}, {Stage.DEPLOYED: None})
 HEADS = ["", "etcd, ms", "Holdfast, ms", "Ratio", "etcd's CPU, ms", "Holdfast's CPU, ms", "Ratio", ""]
 
 
@@ -63,23 +64,28 @@ def run_row(session: Any, row: Row, target: Target) -> None:
     session.log(f"{system}: {row.name}: {figures['wall_ms']:,.3f} ms, {figures['cpu_ms']:,.3f} ms of CPU time")
 
 
-def run(session: Any, systems: Sequence[Any]) -> None:
-    """Both systems are running, and take turns at each row."""
-    chosen = [row for row in ROWS if session.is_chosen(row.name)]
-    for sizes in CLUSTERS:
-        left = [row for row in chosen if row.stage in sizes]
-        with contextlib.ExitStack() as stack:
-            targets = [stack.enter_context(started(session.options, system, next(iter(sizes))))
-                       for system in systems if left]
-            for stage, size in sizes.items():
+def run_stages(session: Any, systems: Sequence[Any], stages: Stages) -> None:
+    """The systems run side by side, and take turns at each row."""
+    left = [row for row in ROWS if row.stage in stages and session.is_chosen(row.name)]
+    with contextlib.ExitStack() as stack:
+        targets = [stack.enter_context(started(session.options, system, next(iter(stages))))
+                   for system in systems if left]
+        for stage, size in stages.items():
+            for target in targets:
+                if left and size:
+                    load(target, *size)
+            for row in (row for row in left if row.stage == stage):
                 for target in targets:
-                    if left and size:
-                        load(target, *size)
-                for row in (row for row in left if row.stage == stage):
-                    for target in targets:
-                        if row.is_on_etcd or not target.is_etcd:
-                            run_row(session, row, target)
-                left = [row for row in left if row.stage != stage]
+                    if row.is_on_etcd or not target.is_etcd:
+                        run_row(session, row, target)
+            left = [row for row in left if row.stage != stage]
+
+
+def run(session: Any, systems: Sequence[Any]) -> None:
+    run_stages(session, systems, {Stage.ARCHIVE: (0, 1), Stage.ARCHIVE_X10: (1, 10)})
+    run_stages(session, systems, {Stage.REQUESTS: (0, 10)})
+    for system in systems:  # their addresses are the same
+        run_stages(session, [system], {Stage.DEPLOYED: None})
 
 
 def lines(results: Any) -> Iterator[list[float | str | None]]:

@@ -20,7 +20,7 @@ from machine import Aborted
 
 type Fields = dict[str, Any]
 
-TIMEOUT_S = 30
+TIMEOUT_S = 120
 METHOD_TABLE = pathlib.Path(__file__).resolve().parents[3] / "server/services/methods.c"
 TXN_OPS = 100
 PACKAGES = {"ETCD": "etcdserverpb", "HEALTH": "grpc.health.v1", "LOCK": "v3lockpb", "ELECTION": "v3electionpb",

@@ -31,8 +31,7 @@ enum { PATH_BYTES_MAX = 4096 };
 
 static void on_progress(void *owner, enum restore_stage stage, uint64_t bytes, uint64_t total)
 {
-    static const char *const stages[] = { [RESTORE_CHECK_FILE] = "checking",
-                                          [RESTORE_READ_ROWS] = "reading",
+    static const char *const stages[] = { [RESTORE_READ_ROWS] = "reading",
                                           [RESTORE_WRITE_ROWS] = "writing" };
     ctl_progress_show(owner, stages[stage], bytes, total);
 }
