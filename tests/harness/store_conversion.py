@@ -13,7 +13,7 @@ def store_of(node):
 def run_traced(node, *options):
     """Runs the node under strace, which must end it. Returns the exit code."""
     command = node.command()
-    node.command = lambda: ["env", "ASAN_OPTIONS=detect_leaks=0", "strace", "-o", os.devnull, *options, *command]
+    node.command = lambda: ["env", "ASAN_OPTIONS=detect_leaks=0", "strace", "-Do", os.devnull, *options, *command]
     code = node.start().wait_exit()
     del node.command
     return code

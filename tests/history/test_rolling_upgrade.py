@@ -204,10 +204,10 @@ def test_no_node_is_restarted_while_one_lacks_the_space_to_convert(regions):
 
 @pytest.mark.parametrize("regions", [(1, 0)], indirect=True)
 def test_apply_waits_while_a_conversion_makes_progress(regions):
-    """Each of the conversion's 13 commits takes a second."""
+    """Each of the conversion's 13 commits takes at least 0.7 s, so that it outlasts the timeout."""
     regions.sh(f"""mkdir /srv/slow; cp {BUILD}/holdfastctl /srv/slow; cp {BUILD}/holdfastd /srv/slow/real
         cat >/srv/slow/holdfastd <<'END'\n#!/bin/sh
-exec strace -D -o /dev/null -P {DATA}/member/snap/db.converting --inject=fdatasync:delay_enter=1s /srv/slow/real "$@"
+exec strace -D -o /dev/null --inject=pwrite64:delay_enter=700ms /srv/slow/real "$@"
 END
         chmod -R a+rx /srv/slow; echo '  scrub-interval: 12h' >>prod/cluster.yaml""")
     regions.install("/srv/slow", [None, *regions.hosts])

@@ -18,6 +18,7 @@ from harness.store_conversion import CONVERTED, interrupt_conversion, run_traced
 
 OLD = Version(RC2)
 NEWER = 11
+SHORT_LOG = ["--snapshot-count=2", "--snapshot-catchup-entries=1"]
 
 
 def old_cluster(size, *flags):
@@ -78,7 +79,7 @@ def test_the_old_version_continues_after_an_interrupted_conversion(tmp_path, is_
 
 
 def test_a_snapshot_that_the_old_version_has_committed_is_installed():
-    with old_cluster(3, "--snapshot-catchup-entries=1") as cluster:
+    with old_cluster(3, *SHORT_LOG) as cluster:
         n1, n2, n3 = cluster.start().nodes
         n3.stop()
         wait_until(lambda: holdfastctl(n1.endpoint, "put", "key", "value", check=False).returncode == 0)
@@ -97,7 +98,7 @@ def test_a_snapshot_that_the_old_version_has_committed_is_installed():
 
 
 def test_a_cluster_goes_back_by_replacing_its_members():
-    with old_cluster(3, "--snapshot-catchup-entries=1") as cluster:
+    with old_cluster(3, *SHORT_LOG) as cluster:
         nodes = cluster.start().nodes
         fill_store(nodes[0])
         for node in nodes:
