@@ -7,6 +7,7 @@
 #include "storage/memory/chunks.h"
 #include "storage/memory/memtable.h"
 #include "storage/store/access.h"
+#include "storage/tree/key_blocks.h"
 #include "storage/tree/rev.h"
 
 enum {
@@ -46,6 +47,8 @@ struct kv_view {
     MDB_cursor *counts;           /* reused cursor on the count tree */
     struct rev_cursor values;     /* reused cursor on the rev tree; stays at the last value */
     bool values_are_bound;        /* `values` is bound to the current transaction */
+    struct key_blocks lookups;    /* reused by point lookups */
+    struct block_draft lookups_range;
     bool is_scanning;
     struct arena decrypted; /* decrypted system table rows, until the view is closed */
 };

@@ -34,6 +34,7 @@ static enum kv_err views_open(struct kv *kv)
     for (uint32_t i = 0; i < kv->views_max; i++) {
         struct kv_view *view = &kv->views[i];
         view->kv = kv;
+        view->lookups.draft = &view->lookups_range;
         int code = mdb_txn_begin(kv->trees.env, NULL, MDB_RDONLY, &view->txn);
         if (code == MDB_READERS_FULL)
             return KV_E_BUSY;
@@ -84,6 +85,7 @@ static void views_close(struct kv *kv)
         key_index_cursor_close(view->keys);
         if (view->counts)
             mdb_cursor_close(view->counts);
+        key_blocks_close(&view->lookups);
         rev_cursor_close(&view->values);
         if (view->txn)
             mdb_txn_abort(view->txn);

@@ -27,15 +27,21 @@ static const uint8_t end_position[POSITION_BYTES_MIN] = { TAG_END };
 
 /* ---- positions ---- */
 
-struct block_position block_position_of(struct slice head, uint64_t number)
+struct slice block_position_put(uint8_t *to, struct slice head, uint64_t number)
 {
     ASSERT(head.size <= BLOCK_TREE_HEAD_BYTES_MAX);
+    size_t size = POSITION_BYTES_MIN + head.size;
+    to[0] = TAG_ROW;
+    slice_copy(to + 1, head);
+    put_be64(to + 1 + head.size, number);
+    to[size - 1] = KIND_SUMMARY;
+    return slice_of(to, size);
+}
+
+struct block_position block_position_of(struct slice head, uint64_t number)
+{
     struct block_position p;
-    p.size = POSITION_BYTES_MIN + head.size;
-    p.bytes[0] = TAG_ROW;
-    slice_copy(p.bytes + 1, head);
-    put_be64(p.bytes + 1 + head.size, number);
-    p.bytes[p.size - 1] = KIND_SUMMARY;
+    p.size = block_position_put(p.bytes, head, number).size;
     return p;
 }
 
@@ -48,11 +54,17 @@ struct block_position block_position_copy(struct slice position)
     return p;
 }
 
+static int row_key_compare(const MDB_val *a, const MDB_val *b)
+{
+    return a->mv_size == b->mv_size && a->mv_size > 0 ? memcmp(a->mv_data, b->mv_data, a->mv_size)
+                                                      : key_tree_compare(a, b);
+}
+
 int block_position_compare(struct slice a, struct slice b)
 {
     const MDB_val x = key_tree_val(a);
     const MDB_val y = key_tree_val(b);
-    return key_tree_compare(&x, &y);
+    return row_key_compare(&x, &y);
 }
 
 static struct block_position row_key(struct slice position, enum row_kind kind)
@@ -77,8 +89,10 @@ bool block_range_has(const struct block_range *range, struct slice position)
 
 void block_draft_init(struct block_draft *draft, const struct block_range *range)
 {
-    draft->after = block_position_copy(range->after);
-    draft->last = block_position_copy(range->last);
+    draft->after.size = range->after.size;
+    draft->last.size = range->last.size;
+    slice_copy(draft->after.bytes, range->after);
+    slice_copy(draft->last.bytes, range->last);
     slice_copy(draft->summary, range->summary);
     draft->range = *range;
     draft->range.after.data = draft->after.bytes;
@@ -166,9 +180,11 @@ static enum store_err range_get(MDB_cursor *cursor, struct slice position,
     err = row_get(cursor, MDB_NEXT, &key, &row);
     if (err != STORE_OK)
         return err;
-    const struct block_position expected = row_key(ret_range->last, KIND_BLOCK);
+    const struct slice last = ret_range->last;
+    const uint8_t *bytes = key.mv_data;
     if (row.mv_size != ret_range->block.size || row.mv_size > BLOCK_TREE_BYTES_MAX ||
-        !slice_equal(key_tree_slice(&key), block_position_slice(&expected)))
+        key.mv_size != last.size || bytes[last.size - 1] != KIND_BLOCK ||
+        memcmp(bytes, last.data, last.size - 1) != 0)
         return STORE_E_CORRUPT;
     ret_range->block.data = row.mv_data;
     return STORE_OK;
@@ -252,7 +268,7 @@ enum store_err block_tree_open(MDB_txn *txn, const char *name, unsigned flags, M
 {
     int rc = mdb_dbi_open(txn, name, flags, ret_dbi);
     if (rc == MDB_SUCCESS)
-        rc = mdb_set_compare(txn, *ret_dbi, key_tree_compare);
+        rc = mdb_set_compare(txn, *ret_dbi, row_key_compare);
     if (rc != MDB_SUCCESS || (flags & MDB_CREATE) == 0)
         return rc == MDB_NOTFOUND ? STORE_E_CORRUPT : store_err_of_mdb(rc);
     const struct block_range all = { .last = slice_of(end_position, sizeof end_position) };

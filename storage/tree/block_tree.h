@@ -41,6 +41,9 @@ struct block_position {
     uint8_t bytes[1 + BLOCK_TREE_HEAD_BYTES_MAX + 9];
 };
 
+/* Encodes a position at `to`, which must have space for it. */
+struct slice block_position_put(uint8_t *to, struct slice head, uint64_t number);
+
 struct block_position block_position_of(struct slice head, uint64_t number);
 struct block_position block_position_copy(struct slice position);
 

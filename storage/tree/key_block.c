@@ -3,11 +3,20 @@
 #include "base/varint.h"
 #include "storage/tree/key_block_format.h"
 
+void key_position_set(struct block_position *p, struct slice key, int64_t revision)
+{
+    if (key.size > KEY_BLOCK_KEY_BYTES_MAX) {
+        key.size = KEY_BLOCK_KEY_BYTES_MAX;
+        revision = 0;
+    }
+    p->size = block_position_put(p->bytes, key, ~(uint64_t)revision).size;
+}
+
 struct block_position key_position_of(struct slice key, int64_t revision)
 {
-    if (key.size > KEY_BLOCK_KEY_BYTES_MAX)
-        return block_position_of(slice_of(key.data, KEY_BLOCK_KEY_BYTES_MAX), UINT64_MAX);
-    return block_position_of(key, ~(uint64_t)revision);
+    struct block_position p;
+    key_position_set(&p, key, revision);
+    return p;
 }
 
 struct key_row key_row_at(struct slice position)
@@ -134,7 +143,7 @@ static enum store_err group_enter(struct key_block_reader *r, uint32_t group)
     return STORE_OK;
 }
 
-static bool row_advance(struct key_block_reader *r)
+static inline bool row_advance(struct key_block_reader *r)
 {
     struct key_row row;
     uint64_t shared;

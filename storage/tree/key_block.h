@@ -38,6 +38,7 @@ static inline int key_row_compare(const struct key_row *a, const struct key_row 
 }
 
 /* A key that is too long for a block gets the position that just precedes it. */
+void key_position_set(struct block_position *p, struct slice key, int64_t revision);
 struct block_position key_position_of(struct slice key, int64_t revision);
 
 /* The inverse, for the bound of a range that is neither empty nor the end of the tree. */

@@ -5,9 +5,12 @@
 
 enum store_err key_blocks_open(struct key_blocks *c, MDB_txn *txn, MDB_dbi dbi)
 {
-    c->has_range = c->is_changed = c->found = false;
-    return store_err_of_mdb(c->rows != nullptr ? mdb_cursor_renew(txn, c->rows)
-                                               : mdb_cursor_open(txn, dbi, &c->rows));
+    c->is_bound = c->rows == nullptr;
+    c->has_range &= !c->is_bound && c->draft != nullptr && mdb_txn_id(txn) == c->txn_id;
+    c->is_changed = c->found = false;
+    c->txn = txn;
+    c->txn_id = mdb_txn_id(txn);
+    return c->is_bound ? store_err_of_mdb(mdb_cursor_open(txn, dbi, &c->rows)) : STORE_OK;
 }
 
 void key_blocks_close(struct key_blocks *c)
@@ -31,7 +34,9 @@ typedef enum store_err range_move_fn(MDB_cursor *cursor, struct slice position,
 static enum store_err range_enter(struct key_blocks *c, range_move_fn *move, struct slice position)
 {
     c->has_range = false;
-    enum store_err err = key_blocks_save(c);
+    enum store_err err =
+        c->is_bound ? key_blocks_save(c) : store_err_of_mdb(mdb_cursor_renew(c->txn, c->rows));
+    c->is_bound = err == STORE_OK;
     if (err == STORE_OK)
         err = move(c->rows, position, &c->range);
     if (err != STORE_OK)
@@ -58,7 +63,8 @@ static enum store_err row_settle(struct key_blocks *c, enum store_err err)
 
 enum store_err key_blocks_seek(struct key_blocks *c, struct slice key, int64_t revision)
 {
-    const struct block_position position = key_position_of(key, revision);
+    struct block_position position;
+    key_position_set(&position, key, revision);
     const struct key_row target = { .key = key, .revision = revision };
     enum store_err err = STORE_OK;
     c->found = false;
@@ -98,7 +104,7 @@ enum store_err key_blocks_record(const struct key_blocks *c, struct kv_record *r
     if (record_row_decode(row->header, ret_record, &ret_record->mod.sub, &size) != STORE_OK ||
         size != row->header.size)
         return STORE_E_CORRUPT;
-    key_tree_checksum_decrypt(mdb_cursor_txn(c->rows), ret_record);
+    key_tree_checksum_decrypt(c->txn, ret_record);
     return STORE_OK;
 }
 

@@ -2,7 +2,7 @@
  *
  * Owner:    the caller, who zero-initializes it, and must not move it.
  * Lifetime: only the cursor itself may change the tree while it is open.
- * Thread:   that of the transaction. Internal to storage/tree. Errors: store_err. */
+ * Thread:   that of the transaction. Internal to storage/. Errors: store_err. */
 #ifndef STORAGE_TREE_KEY_BLOCKS_H
 #define STORAGE_TREE_KEY_BLOCKS_H
 
@@ -11,7 +11,10 @@
 
 struct key_blocks {
     MDB_cursor *rows;
-    struct block_draft *draft; /* the caller's, to remove rows; null: only reads */
+    MDB_txn *txn;
+    size_t txn_id;
+    bool is_bound;             /* `rows` belongs to txn */
+    struct block_draft *draft; /* the caller's, for a copy of the range; may be null */
     bool has_range;
     bool is_changed; /* the draft has not been saved */
     struct block_range range;
@@ -19,7 +22,8 @@ struct key_blocks {
     struct key_block_reader reader;
 };
 
-/* A cursor that has been used in a read transaction can be opened again in another. */
+/* A cursor that has been used in a read transaction can be opened again in another. With a draft,
+ * it then keeps its block unless the store has changed. */
 enum store_err key_blocks_open(struct key_blocks *c, MDB_txn *txn, MDB_dbi dbi) MUST_USE;
 void key_blocks_close(struct key_blocks *c); /* idempotent */
 
@@ -38,7 +42,8 @@ static inline bool key_blocks_is_at(const struct key_blocks *c, struct slice key
 /* Decodes the current row. The key is valid until the cursor moves. */
 enum store_err key_blocks_record(const struct key_blocks *c, struct kv_record *ret_record) MUST_USE;
 
-/* Removes the current row. That takes effect when the cursor leaves its block, or is saved. */
+/* Removes the current row, and needs a draft. That takes effect when the cursor leaves its block,
+ * or is saved. */
 void key_blocks_remove(struct key_blocks *c);
 enum store_err key_blocks_save(struct key_blocks *c) MUST_USE;
 

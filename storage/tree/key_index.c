@@ -17,8 +17,7 @@ enum store_err key_index_open(MDB_txn *txn, unsigned flags, struct key_index *re
 enum store_err key_index_find(struct key_blocks *blocks, MDB_dbi delta, struct slice key,
                               int64_t revision, struct kv_record *ret_record, bool *ret_found)
 {
-    MDB_txn *txn = mdb_cursor_txn(blocks->rows);
-    enum store_err err = key_tree_get(txn, delta, key, revision, ret_record, ret_found);
+    enum store_err err = key_tree_get(blocks->txn, delta, key, revision, ret_record, ret_found);
     if (err != STORE_OK || key.size > KEY_BLOCK_KEY_BYTES_MAX)
         return err;
     err = key_blocks_seek(blocks, key, revision);
@@ -56,6 +55,7 @@ struct key_index_cursor {
     bool delta_found;
     bool delta_was_used;
     struct key_blocks blocks;
+    struct block_draft range;
     bool blocks_were_used;
     bool is_past_key; /* the blocks' record stands for `key`, whose rows were all too new */
     size_t key_bytes;
@@ -76,6 +76,7 @@ enum store_err key_index_cursor_open(MDB_txn *txn, struct key_index index, int64
     struct key_index_cursor *c = calloc(1, sizeof *c);
     if (c == nullptr)
         return STORE_E_NOMEM;
+    c->blocks.draft = &c->range;
     scan_reset(c, revision, every_version);
     enum store_err err = key_tree_cursor_open(txn, index.delta, revision, every_version, &c->delta);
     if (err == STORE_OK)

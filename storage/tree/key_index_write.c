@@ -312,8 +312,7 @@ static enum store_err on_pruned(void *owner, const struct kv_record *)
 
 enum store_err key_index_prune(struct key_index_pruner *p, struct slice key, int64_t newest)
 {
-    enum store_err err =
-        key_tree_prune(mdb_cursor_txn(p->blocks.rows), p->delta, key, newest, true, on_pruned, p);
+    enum store_err err = key_tree_prune(p->blocks.txn, p->delta, key, newest, true, on_pruned, p);
     if (err != STORE_OK || !is_short(key))
         return err;
     err = key_blocks_seek(&p->blocks, key, newest);

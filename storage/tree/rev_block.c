@@ -23,11 +23,19 @@ enum : uint32_t {
 static_assert(BLOCK_TREE_BYTES_MAX <= 1 << END_BITS);
 static_assert(AT_LIVE + REV_BLOCK_PIECES_MAX / 8 <= BLOCK_TREE_SUMMARY_BYTES_MAX);
 
-struct block_position rev_position_of(struct kv_revision mod, uint32_t offset)
+void rev_position_set(struct block_position *p, struct kv_revision mod, uint32_t offset)
 {
     uint8_t head[8];
     put_be64(head, (uint64_t)mod.main);
-    return block_position_of(slice_of(head, sizeof head), (uint64_t)mod.sub << 32 | offset);
+    uint64_t number = (uint64_t)mod.sub << 32 | offset;
+    p->size = block_position_put(p->bytes, slice_of(head, sizeof head), number).size;
+}
+
+struct block_position rev_position_of(struct kv_revision mod, uint32_t offset)
+{
+    struct block_position p;
+    rev_position_set(&p, mod, offset);
+    return p;
 }
 
 static size_t entry_offset(uint32_t at)
@@ -120,6 +128,11 @@ static uint64_t code_of(const struct rev_block *b, struct kv_revision mod)
     if (distance > b->last_code >> b->sub_bits)
         return b->last_code + 1;
     return (distance << b->sub_bits) + min_u64(mod.sub, (uint64_t)1 << b->sub_bits);
+}
+
+bool rev_block_spans(const struct rev_block *b, struct kv_revision mod)
+{
+    return b->count > 0 && mod.main > b->base && code_of(b, mod) <= b->last_code;
 }
 
 /* Revisions are usually spread evenly, so the piece is likely to be in [*ret_low, *ret_high]. */

@@ -38,6 +38,7 @@ static inline int rev_compare(struct kv_revision a, struct kv_revision b)
                             : (a.sub > b.sub) - (a.sub < b.sub);
 }
 
+void rev_position_set(struct block_position *p, struct kv_revision mod, uint32_t offset);
 struct block_position rev_position_of(struct kv_revision mod, uint32_t offset);
 
 /* ---- reading ---- */
@@ -63,6 +64,10 @@ enum store_err rev_block_open(const struct block_range *range, struct rev_block 
 /* Estimates from the summary how much of a block the live pieces would take after a rewrite. Unlike
  * live_bytes, this includes their share of the slack that a full block has. */
 uint64_t rev_block_packed_bytes(const struct block_range *range);
+
+/* Returns whether a record at mod would begin in this block, judging by its first and last pieces.
+ */
+bool rev_block_spans(const struct rev_block *b, struct kv_revision mod);
 
 /* Returns the first piece at or after mod, or the count. It trusts the index, which is safe for a
  * caller that expects mod itself and verifies its record. */
