@@ -79,7 +79,7 @@ struct store {
     struct histogram commit_times;
     uint64_t reclaim_us; /* when free pages are reclaimed unless they are reused; 0: too few */
     uint64_t spare_bytes_left; /* usage.spare_bytes at its lowest since the last reclaim */
-    bool has_cleanup;    /* the last flush has left some of its cleanup unfinished */
+    bool has_cleanup;          /* the last flush has left some of its cleanup unfinished */
     uint64_t debt;       /* see store_compaction_debt */
     struct list pins;    /* list of store_pin */
     uint32_t pin_count;

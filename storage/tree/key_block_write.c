@@ -231,6 +231,7 @@ enum store_err key_builder_write(struct key_builder *b, MDB_cursor *cursor, stru
     enum store_err err = STORE_OK;
     for (size_t first = 0, count; first < total && err == STORE_OK; first += count) {
         count = pages_fitting(b, first);
+        ASSERT(count > 0);
         size_t blocks_left = (total - first + count - 1) / count;
         if (spreads)
             count = (total - first + blocks_left - 1) / blocks_left;

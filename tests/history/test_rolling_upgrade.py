@@ -198,7 +198,8 @@ def test_no_node_is_restarted_while_one_lacks_the_space_to_convert(regions):
     for command in f"{CTL} rolling-restart --unit holdfast", "holdfastctl apply --yes prod":
         code, output = regions.machines.call(command)
         assert code != 0 and "nothing was restarted" in output and f"{full[1]}:2379 needs" in output
-    assert "the command failed" in regions.machines.call(f"{CTL} rolling-restart --skip-space-check 'false {{name}}'")[1]
+    _, output = regions.machines.call(f"{CTL} rolling-restart --skip-space-check 'false {{name}}'")
+    assert "the command failed" in output
     assert not any("converting" in regions.log_of(host) for host in regions.hosts)
 
 
