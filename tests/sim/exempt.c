@@ -29,6 +29,7 @@ static const char *const texts[EXEMPT_KINDS] = {
         "L1: a cluster was fenced, new, without its lease or changing members",
     [EXEMPT_WATCH_COMPACTED] = "L2: a watch ended because its next revision was compacted",
     [EXEMPT_RESTORE_UNCOMPARED] = "archive: a restored state had no known hash to compare with",
+    [EXEMPT_RESTORE_FORK_EXPIRED] = "archive: a timeline began in history that had been pruned",
     [EXEMPT_SNAPSHOTS_DISJOINT] =
         "snapshots: two were not compared, because they share no revision",
     [EXEMPT_STORES_UNCOMPARED] = "stores: two were not compared, because their revisions differ",

@@ -281,6 +281,8 @@ void archive_prune(struct world *w, uint64_t window_ms)
                                          .now_ms = io->ops->wall_ms(io),
                                          .is_forced = window_ms < w->window_ms };
     ok = ok && prune_run(&prune, &result, &s.error);
+    if (ok && result.bases_removed > 0)
+        restorable_note_prune(w, &s.catalog.bases[result.bases_removed]);
     source_close(&s);
     w->window_ms = max_u64(w->window_ms, window_ms);
     if (!ok && s.error.cause == CAUSE_TRANSIENT)

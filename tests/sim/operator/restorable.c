@@ -2,25 +2,41 @@
 
 #include "backup/format/timelines.h"
 #include "base/number.h"
+#include "tests/sim/exempt.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 #include "tests/sim/scenario.h"
 
 /* ---- the property ---- */
 
+/* Whether the parent's state at the fork was pruned before `child` had a record. */
+static bool fork_has_expired(const struct restorable *state, const struct timeline_record *child,
+                             const struct timeline_record *parent)
+{
+    for (const struct restorable_prune *p = state->prunes; p < state->prunes + state->prune_count;
+         p++)
+        if (p->current < child->number && p->timeline == timeline_number(&parent->id) &&
+            child->parent_index < p->kept_index)
+            return true;
+    return false;
+}
+
 /* Returns how many timelines lie between this one and the last base backup of its history, itself
  * included. Returns 0 if there is none, or if a record says that its cluster no longer had the
  * entries after the fork when it began to archive. A restore takes one index without an entry. */
-static uint32_t baseless_count(struct repository *r, struct timeline_record timeline)
+static uint32_t baseless_count(const struct restorable *state, struct repository *r,
+                               struct timeline_record timeline)
 {
     struct error error;
     struct base base;
     uint64_t below = UINT64_MAX;
     uint32_t count = 0;
     for (; fetch_base_newest(r, &timeline.id, below, &base, &error) != FETCH_OK; count++) {
+        const struct timeline_record child = timeline;
         below = min_u64(below, timeline.parent_index + 1);
         if (timeline.begin_index > timeline.parent_index + 1 ||
-            timelines_parent(r, &timeline, &error) != FETCH_OK)
+            timelines_parent(r, &timeline, &error) != FETCH_OK ||
+            exempt_if(fork_has_expired(state, &child, &timeline), EXEMPT_RESTORE_FORK_EXPIRED))
             return 0;
     }
     return count;
@@ -50,7 +66,7 @@ void restorable_check(struct world *w)
     struct timeline_end end = {};
     const struct timeline_record current = archive_current(w);
     struct repository *r = fake_repository_reader_open(repository);
-    uint32_t count = current.number > 0 ? baseless_count(r, current) : 0;
+    uint32_t count = current.number > 0 ? baseless_count(state, r, current) : 0;
     ASSERT(count == 0 || timelines_end_find(r, &current, &end, &error));
     repository_close(r);
     uint32_t write = last_write_find(&w->oracle, current.epoch, end.pos_revision);
@@ -62,6 +78,15 @@ void restorable_check(struct world *w)
     if (!oracle_includes(&w->oracle, archive_drill(w), write))
         sim_fail(w->sim, "write %u is archived on timeline %s, but a restore does not return it",
                  write, current.id.name);
+}
+
+void restorable_note_prune(struct world *w, const struct base *kept)
+{
+    struct restorable *state = &w->restorable;
+    if (state->prune_count < RESTORABLE_PRUNES_MAX)
+        state->prunes[state->prune_count++] =
+            (struct restorable_prune){ archive_current(w).number, timeline_number(&kept->timeline),
+                                       kept->pos.index };
 }
 
 void restorable_stall_bases(struct world *w, uint64_t for_ms)
@@ -283,6 +308,35 @@ static void test_restore_after_late_record(struct scenario_run *s)
     world_close(w);
 }
 
+/* A standby lags by more than the retention window, and is promoted without the archive. Only a
+ * base backup can make its writes restorable, and nothing may claim otherwise before that. */
+static void test_fork_in_pruned_history(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1, 1 } });
+    struct world_host *standby = &w->hosts[1];
+    const struct oracle *o = &w->oracle;
+    const struct promote_flags flags = { .forces = true, .without_archive = true };
+    world_fault_set(standby, WORLD_HUNG);
+    world_advance(w, TAKEOVER_MS / 2);
+    archive_prune(w, 0);
+    scenario_expect(s, w->restorable.prune_count == 1, "no base backup has expired");
+    restorable_stall_bases(w, FOREVER_MS);
+    site_stop(w, 0);
+    command_promote(standby, flags, WORLD_PATIENCE_MS);
+    world_heal(w);
+    scenario_expect(s, world_await_primary(w, ORACLE_ARCHIVED_US * 2, TAKEOVER_MS),
+                    "the promotion failed");
+    scenario_expect(s, archive_current(w).reason == EPOCH_PROMOTION, "it has stored no record");
+    scenario_expect(s, archive_drill(w) == 0, "a restore has crossed the gap");
+    scenario_expect(s, !disaster_try(w, 1, HEALTH_DISASTER_DISKS, &s->rng),
+                    "the loss of all disks is said to be survivable");
+    const uint32_t write = o->primary->last;
+    restorable_stall_bases(w, 0);
+    world_advance(w, TAKEOVER_MS);
+    scenario_expect(s, oracle_includes(o, archive_drill(w), write), "the gap was not closed");
+    world_close(w);
+}
+
 /* The standby is at or before the fork, or it has writes that the restore has undone. */
 static void standby_after_restore(struct scenario_run *s, bool is_undone)
 {
@@ -338,6 +392,8 @@ const struct scenario scenarios_of_forks[] = {
       test_bootstrap_without_base, .nodes = 1, .backup = ARCHIVE_ONLY },
     { "restore-after-late-record", "a restore warns of the writes that a late promotion hides",
       test_restore_after_late_record, .nodes = 2, .backup = ARCHIVE_ONLY },
+    { "fork-in-pruned-history", "a fork in expired history is restorable from its own base backup",
+      test_fork_in_pruned_history, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "standby-after-restore", "a standby that cannot cross a restore says how to keep its writes",
       test_standby_after_restore, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "standby-after-rollback", "so does one that has writes which the restore has undone",
