@@ -210,6 +210,8 @@ static void upload_turn(struct demotion *d, uint64_t now_ms)
         node_min_point_raise_to(d->config->node, &d->successor);
         if (!role_await_min_point(d->config))
             return;
+        LOG_INFOF("this member's cluster has been superseded; leaving it to become a standby",
+                  log_number("timeline", d->successor.id.timeline));
         node_halt(d->config->node);
         d->state = DEMOTION_HALTED;
     } else {

@@ -360,6 +360,20 @@ static bool record_run(struct repository_job *job)
     return u->has_record;
 }
 
+static void on_record(struct repository_job *job, bool ok)
+{
+    struct final_upload *u = job->options.owner;
+    if (ok)
+        return;
+    if (repository_job_defer(job, ROLE_RETRY_MS, job->error.message))
+        LOG_WARNF("cannot store this member's demotion record; retrying",
+                  log_text("why", job->error.message),
+                  log_text("hint", "its writes are archived, and it becomes a standby once the "
+                                   "record is stored. A restart skips the record, without which "
+                                   "`holdfastctl standby lost` may report an incomplete list"));
+    io_wake_at(u->config->io, job->not_before_ms);
+}
+
 bool final_upload_record(struct final_upload *u, uint64_t now_ms)
 {
     const struct node *node = u->config->node;
@@ -374,7 +388,7 @@ bool final_upload_record(struct final_upload *u, uint64_t now_ms)
     u->record = (struct demotion_record){ .member_id = status.member_id,
                                           .last = is_replaced(u) ? u->end.last : last,
                                           .config = node_log_config(node) };
-    repository_job_begin(&u->job, record_run, on_job_done);
+    repository_job_begin(&u->job, record_run, on_record);
     return false;
 }
 
