@@ -1,7 +1,10 @@
 /* L1 under the operator: whatever has been done before, the members of a healthy majority must
  * answer writes, unless one of the exceptions in docs/internals/invariants.md applies. Unlike the
  * phase in tests/sim/majority.h, this runs at every step, and adds no faults of its own. */
+#include "server/api/api.h"
+#include "server/monitor/endpoints.h"
 #include "server/node/replica/config.h"
+#include "server/standby/role_manager.h"
 #include "state/members/epoch.h"
 #include "tests/sim/exempt.h"
 #include "tests/sim/operator/world.h"
@@ -9,12 +12,22 @@
 /* A request that was sent before may have to time out, and an election may follow. */
 enum { GAP_US_MAX = 12000000 };
 
+/* Whether the member has left its superseded cluster, possibly before that could raise a fence
+ * (step 3 in server/standby/demotion.c). Like a standby, it excuses no other member. */
+static bool has_halted_for_demotion(const struct world_host *h, const struct node_debug_state *node)
+{
+    if (!node->has_failed)
+        return false;
+    const struct role_manager *roles = daemon_monitor(h->host->daemon)->api->options.role_manager;
+    return exempt_if(roles && role_manager_is_demoting(roles), EXEMPT_MAJORITY_SUSPENDED);
+}
+
 /* Returns NULL unless the host runs a member that can do its part. */
 static const struct node_debug_state *healthy_member(const struct world_host *h)
 {
     const struct node_debug_state *node = sim_host_inspect(h->host);
     bool is_healthy = node && node->may_vote && !world_is_standby(h) && !h->host->is_stopping &&
-                      h->fault != WORLD_PAUSED;
+                      h->fault != WORLD_PAUSED && !has_halted_for_demotion(h, node);
     return is_healthy ? node : NULL;
 }
 

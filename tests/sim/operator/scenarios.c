@@ -734,6 +734,40 @@ static void test_demotion_interrupted(struct scenario_run *s)
     end(w, SECOND);
 }
 
+/* The members find their successor before they elect a leader, so nothing fences them. If it has
+ * backfilled their log, all of them halt, and cannot store their demotion records. Otherwise some
+ * may halt with entries left to upload, while the others are still members. */
+static void test_demotion_denied(struct scenario_run *s)
+{
+    enum { PROMOTED = 3, DENIED_MS = 20000 };
+    const bool is_backfilled = s->sim->options.seed % 2;
+    struct world *w = world_open(s, &(struct world_shape){ { 3, 1, 1 }, .streams = is_backfilled });
+    w->is_writing = !is_backfilled;
+    world_advance(w, TRY_MS);
+    WORLD_EACH_AT (h, w, 0) {
+        world_stop(h, false);
+        world_fault_set(h, WORLD_READ_ONLY);
+    }
+    w->is_writing = true;
+    expect_success(w, command_promote(&w->hosts[PROMOTED], (struct promote_flags){ .forces = true },
+                                      WORLD_PATIENCE_MS));
+    WORLD_EACH_AT (h, w, 0)
+        world_start(h, (struct world_flags){ .follows = true });
+    world_advance(w, DENIED_MS);
+    WORLD_EACH_AT (h, w, 0) {
+        const struct node_debug_state *node = sim_host_inspect(h->host);
+        bool has_halted = node && node->has_failed && !node_is_fenced(node->node);
+        scenario_expect(s, has_halted || !is_backfilled, "%s has not halted without a fence",
+                        h->host->name);
+    }
+    world_heal(w);
+    world_advance(w, DECISION_MS);
+    WORLD_EACH_AT (h, w, 0)
+        scenario_expect(s, world_is_standby(h), "%s was not demoted", h->host->name);
+    expect_success(w, command_lost(w));
+    end(w, PROMOTED);
+}
+
 static bool have_voters(struct world *w, uint32_t count)
 {
     for (const struct world_host *h = w->hosts; h < w->hosts + count; h++) {
@@ -855,5 +889,7 @@ const struct scenario scenarios_of_operators[] = {
       test_demoted_alone, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "demotion-interrupted", "a member that crashes just before it becomes a standby tries again",
       test_demotion_interrupted, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "demotion-denied", "members that may not write to the repository halt until they may",
+      test_demotion_denied, .nodes = 5, .backup = ARCHIVE_ONLY },
     { 0 },
 };
