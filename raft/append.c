@@ -30,13 +30,19 @@ static bool is_well_formed(const struct raft_msg *msg)
 }
 
 /* Returns whether our log contains this position. Everything before the start of our log is
- * committed, so it matches every leader's log. */
+ * committed, so it matches every leader's log. Terms never decrease within a log, though, so a
+ * later term there belongs to another history. */
 static bool log_contains(const struct raft *r, struct raft_pos pos)
 {
     uint64_t term;
     if (pos.index < r->log.start.index)
-        return true;
+        return pos.term <= r->log.start.term;
     return raft_log_term(&r->log, pos.index, &term) && term == pos.term;
+}
+
+bool raft_contradicts_committed(const struct raft *r, struct raft_pos pos)
+{
+    return pos.index <= r->log.commit && !log_contains(r, pos);
 }
 
 static uint32_t count_matching(const struct raft *r, const struct raft_msg_append *a)
@@ -203,7 +209,9 @@ void raft_on_append(struct raft *r, const struct raft_msg *msg)
         reject_window_full(r, msg, matched);
     if (matched > r->verified)
         r->verified = matched;
-    if (r->log.commit > r->verified)
+    /* A committed entry of an earlier term is acknowledged only once it has been compared: after a
+     * promotion, the leader may lack it (server/cluster/force.c). */
+    if (r->log.commit > r->verified && raft_term_at(r, r->log.commit) == r->term)
         r->verified = r->log.commit;
     if (a->offer > r->offered)
         r->offered = a->offer;

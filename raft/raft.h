@@ -477,6 +477,10 @@ uint64_t raft_unsynced_bytes(const struct raft *r);
 /* Returns 0 if the term is unknown: before log_start or after the last entry. */
 uint64_t raft_term_at(const struct raft *r, uint64_t index);
 
+/* Returns whether a log that contains `pos` provably differs from our committed entries, including
+ * those before log_start. */
+bool raft_contradicts_committed(const struct raft *r, struct raft_pos pos);
+
 /* Copies the term starts of (log_start, up_to], which a flush stores with the log, and returns
  * their count. If there are more than count_max, it copies the newest. */
 uint32_t raft_term_starts(const struct raft *r, uint64_t up_to, struct raft_term_start *ret_starts,

@@ -112,13 +112,18 @@ static bool others_are_members(struct scenario_run *s)
     return is_member(s, SECOND) && is_member(s, THIRD);
 }
 
+static void flush_always(struct scenario_run *s, uint32_t node)
+{
+    if (!scenario_has_failed(s))
+        sim_host_node(scenario_host(s, node))->options.memtable_bytes_max = 1;
+}
+
 /* A heartbeat of the new cluster reaches the first standby before any entry does. Their states
  * differ at the same index, but neither is corrupt. The seed selects its last index. */
 static void test_one_is_ahead(struct scenario_run *s)
 {
     struct region *region = two_fall_behind(s, 1 + (uint32_t)s->sim->options.seed % 10);
-    if (!scenario_has_failed(s)) /* a restart would drop what it has not flushed */
-        sim_host_node(scenario_host(s, FIRST))->options.memtable_bytes_max = 1;
+    flush_always(s, FIRST); /* a restart would drop what it has not flushed */
     sim_check_may_lose(s->sim, 0);
     first_isolate(s);
     promote(s, SECOND, true);
@@ -126,6 +131,56 @@ static void test_one_is_ahead(struct scenario_run *s)
     scenario_unblock_all(s);
     scenario_wait_region(s, region, all_are_members, "not all standbys became members");
     region_free(region);
+}
+
+/* Forms a cluster without the first standby, which is further ahead than that cluster will get. */
+static struct region *first_leave_far_ahead(struct scenario_run *s)
+{
+    enum { WRITES = 100 };
+    struct region *region = two_fall_behind(s, WRITES);
+    flush_always(s, FIRST);
+    sim_check_may_lose(s->sim, 0);
+    first_isolate(s);
+    promote(s, SECOND, true);
+    scenario_wait_region(s, region, others_are_members, "no cluster was formed");
+    scenario_wait_serving(s, SECOND);
+    scenario_put(s, SECOND, "key", "after");
+    return region;
+}
+
+static void first_expect_to_join(struct scenario_run *s, struct region *region)
+{
+    scenario_unblock_all(s);
+    scenario_wait_region(s, region, all_are_members, "not all standbys became members");
+    scenario_wait_serving(s, FIRST);
+    scenario_expect(s, strcmp(scenario_get(s, FIRST, "key").value, "after") == 0,
+                    "the standby that was ahead has kept the old cluster's writes");
+    region_free(region);
+}
+
+/* The first standby no longer has the entries that conflict with the new cluster's. */
+static void test_one_is_far_ahead(struct scenario_run *s)
+{
+    enum { KEPT_ENTRIES = 5 };
+    struct sim_host *h = scenario_host(s, FIRST);
+    h->flags.snapshot_count = h->flags.snapshot_catchup_entries = KEPT_ENTRIES;
+    first_expect_to_join(s, first_leave_far_ahead(s));
+}
+
+/* The leader's first entries have left its memory, so it probes with an empty append. */
+static void test_one_is_ahead_and_late(struct scenario_run *s)
+{
+    enum { WRITES = 40, VALUE_BYTES = 60 << 10, MEMTABLE_BYTES = 256 << 10 };
+    static char value[VALUE_BYTES + 1];
+    for (uint32_t i = SECOND; i <= THIRD; i++)
+        scenario_host(s, i)->memtable_bytes_max = MEMTABLE_BYTES;
+    struct region *region = first_leave_far_ahead(s);
+    for (uint32_t i = 0; i < WRITES; i++) {
+        for (size_t k = 0; k < VALUE_BYTES; k++) /* incompressible */
+            value[k] = (char)('!' + prng_below(&s->rng, '~' - '!'));
+        scenario_put(s, SECOND, "large", value);
+    }
+    first_expect_to_join(s, region);
 }
 
 /* The second standby is promoted while the first is down, so neither has accepted the other's join
@@ -307,6 +362,12 @@ const struct scenario scenarios_of_groups[] = {
       test_two_are_far_behind, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "one-of-the-group-ahead", "a standby that is ahead of the new cluster reports no corruption",
       test_one_is_ahead, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "one-of-the-group-far-ahead",
+      "a standby joins even if it has discarded its log at the promotion point",
+      test_one_is_far_ahead, .nodes = 3, .backup = ARCHIVE_STANDBYS },
+    { "one-of-the-group-ahead-and-late",
+      "a standby that is ahead joins even if the leader has flushed its first entries",
+      test_one_is_ahead_and_late, .nodes = 3, .backup = ARCHIVE_STANDBYS },
     { "competing-promotions",
       "two standbys that are promoted without the archive still form one cluster",
       test_competing_promotions, .nodes = 3, .backup = ARCHIVE_STANDBYS },

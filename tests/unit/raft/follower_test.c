@@ -595,3 +595,39 @@ Test(raft_follower, rejects_proposals)
     cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_E_NOT_LEADER);
     rig_close(&rig);
 }
+
+/* Opens a follower in term 4 whose entries up to 7, the last of term 2, are all discarded. */
+static struct rig open_compacted_rig(void)
+{
+    struct rig rig = rig_defaults();
+    rig.start.hard.term = 4;
+    rig.start.log_start = rig.start.flushed = (struct raft_pos){ 2, 7 };
+    rig_open(&rig, "");
+    return rig;
+}
+
+Test(raft_follower, rejects_a_later_term_before_the_start_of_its_log)
+{
+    struct rig rig = open_compacted_rig();
+    cr_assert_eq(rig_append(&rig, 4, (struct raft_pos){ 1, 3 }, "12", 0, 10), RAFT_OK);
+    cr_assert_eq(rig_append(&rig, 4, (struct raft_pos){ 2, 5 }, "4", 0, 10), RAFT_E_MESSAGE);
+    cr_assert_eq(rig_append(&rig, 4, (struct raft_pos){ 4, 6 }, "", 0, 10), RAFT_E_MESSAGE);
+    cr_assert(raft_contradicts_committed(rig.raft, (struct raft_pos){ 3, 6 }));
+    cr_assert(raft_contradicts_committed(rig.raft, (struct raft_pos){ 1, 7 }));
+    cr_assert_not(raft_contradicts_committed(rig.raft, (struct raft_pos){ 2, 6 }));
+    cr_assert_not(raft_contradicts_committed(rig.raft, (struct raft_pos){ 4, 8 }));
+    rig_close(&rig);
+}
+
+Test(raft_follower, acknowledges_committed_entries_of_earlier_terms_only_once_compared)
+{
+    struct rig rig = open_compacted_rig();
+    cr_assert_eq(rig_append(&rig, 4, (struct raft_pos){ 2, 5 }, "", 9, 10), RAFT_OK);
+    cr_assert_eq(append_result(&rig)->match, 5);
+    rig_close(&rig);
+
+    rig = open_compacted_rig();
+    cr_assert_eq(rig_append(&rig, 4, (struct raft_pos){ 2, 5 }, "22", 9, 10), RAFT_OK);
+    cr_assert_eq(append_result(&rig)->match, 7);
+    rig_close(&rig);
+}
