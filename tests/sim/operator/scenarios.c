@@ -5,6 +5,7 @@
 #include "backup/format/timeline_set.h"
 #include "operations.pb-c.h"
 #include "server/archiver/order.h"
+#include "server/cluster/waiting.h"
 #include "server/node/min_point.h"
 #include "state/members/epoch.h"
 #include "tests/sim/fake_repository.h"
@@ -759,6 +760,11 @@ static void test_demotion_denied(struct scenario_run *s)
         bool has_halted = node && node->has_failed && !node_is_fenced(node->node);
         scenario_expect(s, has_halted || !is_backfilled, "%s has not halted without a fence",
                         h->host->name);
+        struct error text = {};
+        scenario_expect(s,
+                        !has_halted || !node_waiting_describe(node->node, &text) ||
+                            !strstr(text.message, "recover plan"),
+                        "%s advises a forced restart: %s", h->host->name, text.message);
     }
     world_heal(w);
     world_advance(w, DECISION_MS);
