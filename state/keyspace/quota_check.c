@@ -253,8 +253,8 @@ void keyspace_quota_on_put(struct keyspace_write *w, const Etcdserverpb__PutRequ
 void keyspace_quota_on_delete(struct keyspace_write *w, struct slice key, uint32_t value_bytes)
 {
     struct quotas *quotas = w->ks->quotas;
-    if (quota_is_in_scope(quotas, key)) /* twice, since the pages that it splits are half empty */
-        quotas->tombstone_bytes += 2 * (GROWTH_OVERHEAD_BYTES + key.size);
+    if (quota_is_in_scope(quotas, key)) /* the key is in both the rev and key trees */
+        quotas->tombstone_bytes += GROWTH_OVERHEAD_BYTES + 2 * key.size;
     for (struct quota *q = quota_covering(quotas, key); q; q = q->parent)
         meter_add(quotas, q, key, (struct quota_usage){ -1, -(int64_t)(key.size + value_bytes) });
 }
