@@ -69,6 +69,7 @@ int block_position_compare(struct slice a, struct slice b)
 
 static struct block_position row_key(struct slice position, enum row_kind kind)
 {
+    ASSERT(position.size > 0);
     struct block_position key = block_position_copy(position);
     key.bytes[key.size - 1] = kind;
     return key;
