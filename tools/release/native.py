@@ -113,6 +113,7 @@ def rpm(programs, work, out):
         "_topdir": work / "rpm", "_dbpath": work / "db", "_rpmdir": out.resolve(),
         "_build_name_fmt": "%%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm",
         "_buildhost": "holdfast.invalid", "use_source_date_epoch_as_buildtime": 1,
+        "clamp_mtime_to_source_date_epoch": 1,  # a ghost file would get the current time
         "_binary_payload": "w3.xzdio", "_build_id_links": "none",
     }
     output("rpmbuild", "--quiet", "-bb", f"--target={programs.machine}-linux", f"--buildroot={root}",
