@@ -161,6 +161,19 @@ static void test_slow_forced_promotion(struct scenario_run *s)
     finish(w, 1);
 }
 
+/* The standby has nothing left to replay, and its jobs take longer than the command's timeout. */
+static void test_slow_promotion(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1, 1 }, .lookup_ms = 9000 });
+    const struct promote_flags forced = { .forces = true };
+    world_stop(world_site(w, 0), false);
+    world_advance(w, SILENCE_MS);
+    world_fault_set(world_site(w, 1), WORLD_SLOW);
+    expect(w, command_promote(world_site(w, 1), forced, 2 * SLOW_PATIENCE_MS), 0, "complete");
+    world_heal(w);
+    finish(w, 1);
+}
+
 /* ---- times ---- */
 
 static struct world *distant_open(struct scenario_run *s, uint32_t member_count)
@@ -216,6 +229,8 @@ const struct scenario scenarios_of_promotions[] = {
       test_primary_returns, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "slow-forced-promotion", "a slow promotion has what a live primary has archived meanwhile",
       test_slow_forced_promotion, .nodes = 2, .backup = ARCHIVE_ONLY },
+    { "slow-promotion", "the command waits for a slow promotion that makes progress",
+      test_slow_promotion, .nodes = 2, .backup = ARCHIVE_ONLY },
     { "switchover-time", "writes pause for 2 s at most, with the latency of a bucket",
       test_switchover_time, .nodes = 7, .backup = ARCHIVE_ONLY },
     { "failover-time", "a failover takes 5 s at most, with the latency of a bucket",

@@ -38,7 +38,8 @@ static enum promotion_phase because(struct promotion *p, enum promotion_phase ph
  * it is about to join. */
 static enum promotion_phase standby_phase(struct promotion *p, const Holdfastpb__StandbyResponse *r)
 {
-    if (r->header->revision > p->last.revision)
+    /* Sending the record is progress too, and so is seeing it stored. */
+    if (r->header->revision > p->last.revision || r->timeline_in_doubt != p->timeline_in_doubt)
         p->since_ms = clock_now_ms();
     if (r->header->revision >= p->last.revision)
         p->last = standby_received_of(r);
@@ -159,7 +160,7 @@ static bool give_up(struct promotion *p)
 }
 
 /* An archive that fails intermittently makes the first two phases alternate, so the whole wait has
- * a limit too. That starts again while the standby replays changes, unless the archive has failed.
+ * a limit too. That starts again while the standby makes progress, unless the archive has failed.
  */
 bool promotion_wait(struct promotion *p)
 {
