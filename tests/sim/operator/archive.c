@@ -87,6 +87,14 @@ struct timeline_record archive_current(struct world *w)
     return head.current;
 }
 
+bool archive_is_lease_taken(const struct world_host *h)
+{
+    if (!h->world->shape.has_lease || !h->world->oracle.has_lost_records)
+        return false;
+    const struct timeline_record current = archive_current(h->world);
+    return current.number > 0 && current.history != node_lineage(sim_host_node(h->host))->history;
+}
+
 /* ---- copies ---- */
 
 bool archive_copy(struct world_host *h)

@@ -84,9 +84,11 @@ static bool must_serve(const struct world_host *h)
 void liveness_check(struct world *w)
 {
     WORLD_EACH (h, w) {
-        if (!must_serve(h))
+        bool is_overdue = w->sim->now_us - h->served_us > GAP_US_MAX;
+        if (!must_serve(h) ||
+            (is_overdue && exempt_if(archive_is_lease_taken(h), EXEMPT_MAJORITY_SUSPENDED)))
             h->served_us = w->sim->now_us;
-        else if (w->sim->now_us - h->served_us > GAP_US_MAX)
+        else if (is_overdue)
             sim_fail(w->sim,
                      "L1: %s is part of a healthy majority, but has served no write for %d s",
                      h->host->name, GAP_US_MAX / 1000000);

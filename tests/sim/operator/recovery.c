@@ -13,6 +13,7 @@ enum {
     /* For an election, a heartbeat timeout and a lease, after calls to the repository have hung. */
     SETTLE_MS = 18000,
     ARCHIVE_MS = 100000, /* the archiver notices a rollback within a minute */
+    UNFENCE_MS = 70000,  /* beyond the command's own timeout */
     DRILL_MS = 4000,
     DEMOTION_MS = 3000,
     REFUSAL_MS = 2000,
@@ -61,7 +62,12 @@ static bool by_unfencing(struct world *w)
     WORLD_EACH (h, w) {
         if (!has_leader(h))
             continue;
-        struct tool_result r = command_unfence(h, 0, WORLD_PATIENCE_MS);
+        bool is_taken = archive_is_lease_taken(h);
+        struct tool_result r = command_unfence(h, 0, is_taken ? UNFENCE_MS : WORLD_PATIENCE_MS);
+        /* The simulator has no other repository, so the operator goes on to the next remedy. */
+        if (exempt_if(is_taken && strstr(r.output, "a directory or prefix of its own"),
+                      EXEMPT_UNRELATED_ARCHIVE))
+            continue;
         const char *number = advice_find(r.output, "unfence --supersede-timeline");
         if (r.code != 0 && number)
             r = command_unfence(h, (uint32_t)strtoul(number, NULL, 10), WORLD_PATIENCE_MS);

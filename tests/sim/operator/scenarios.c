@@ -67,6 +67,25 @@ static void test_restore_cut_off(struct scenario_run *s)
     end(w, FIRST);
 }
 
+/* The repository loses everything, and another cluster bootstraps there. That may be running, so
+ * the first one's lease must end, although it reaches the repository. */
+static void test_lease_taken(struct scenario_run *s)
+{
+    struct world *w = begin(s, true);
+    struct world_host *first = &w->hosts[FIRST], *twin = &w->hosts[TWIN];
+    world_stop(first, false);
+    archive_roll_back(w, UINT64_MAX);
+    world_wipe(twin);
+    world_start(twin, (struct world_flags){ .follows = false });
+    world_advance(w, DECISION_MS);
+    world_start(first, first->flags);
+    world_advance(w, 3 * DECISION_MS);
+    scenario_expect(s, first->acked == 0, "a cluster has served without its lease");
+    world_stop(twin, false);
+    recovery_finish(w);
+    world_close(w);
+}
+
 static void test_stale_force(struct scenario_run *s)
 {
     struct world *w = begin(s, false);
@@ -895,6 +914,8 @@ const struct scenario scenarios_of_operators[] = {
       test_demoted_alone, .nodes = 5, .backup = ARCHIVE_ONLY },
     { "demotion-interrupted", "a member that crashes just before it becomes a standby tries again",
       test_demotion_interrupted, .nodes = 3, .backup = ARCHIVE_ONLY },
+    { "lease-taken", "a cluster has no lease in a repository that an unrelated one has taken over",
+      test_lease_taken, .nodes = 3, .backup = ARCHIVE_ONLY },
     { "demotion-denied", "members that may not write to the repository halt until they may",
       test_demotion_denied, .nodes = 5, .backup = ARCHIVE_ONLY },
     { 0 },

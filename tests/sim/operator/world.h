@@ -150,6 +150,10 @@ bool writers_read(struct world_host *h, struct oracle_state *ret_state);
 /* The current timeline record, as `backup status` shows it; number 0: none. */
 struct timeline_record archive_current(struct world *w);
 
+/* Whether a rollback has let an unrelated cluster take over the repository, and with it the lease
+ * of this host's cluster (I13). The host must be running. Reads the repository. */
+bool archive_is_lease_taken(const struct world_host *h);
+
 /* Gives a blank host the initial copy of a standby. */
 bool archive_copy(struct world_host *h);
 
