@@ -45,7 +45,7 @@ static const char *const texts[EXEMPT_KINDS] = {
     [EXEMPT_ORACLE_REVISION] = "oracle: a revision was reused",
     [EXEMPT_ORACLE_VANISHED] = "oracle: `standby lost` omitted a lost write",
     [EXEMPT_UNRELATED_ARCHIVE] =
-        "operator: a cluster that is unrelated to the archive kept serving",
+        "operator: a cluster that is unrelated to the archive kept serving, or lost its lease",
 };
 
 struct counts {
