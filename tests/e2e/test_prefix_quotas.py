@@ -91,7 +91,7 @@ def test_deleting_a_runaways_small_keys_does_not_stop_the_other_writers(node):
     with Client(node.endpoint) as client:
         with pytest.raises(grpc.RpcError, match=NO_SPACE[1]):
             for _ in range(2000):
-                client.send(txn(success=[Put(key=b"/events/" + os.urandom(20).hex().encode(), value=os.urandom(150))
+                client.send(txn(success=[Put(key=b"/events/" + os.urandom(80).hex().encode(), value=os.urandom(150))
                                          for _ in range(128)]))
         client.delete(b"/events/", range_end=b"/events0")
         etcdctl(node.endpoint, "defrag")  # waits for the flush
