@@ -127,7 +127,7 @@ def test_api_with_curl(demo, tmp_path):
 
 
 def test_api_in_python(demo):
-    program = re.search(r"^```python\n(.*?)^```$", (DOCS / "api.md").read_text(), re.M | re.S)[1]
+    program = (DOCS.parent / "examples/api/example.py").read_text()
     printed = run([sys.executable, "-c", demo.fill_in(program)]).stdout
     assert printed == b"visits: 1\nservices/web/1\n"
 

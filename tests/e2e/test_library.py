@@ -4,7 +4,6 @@ import concurrent.futures
 import contextlib
 import json
 import os
-import pathlib
 import re
 import shutil
 import signal
@@ -288,10 +287,9 @@ def test_it_leaves_a_frozen_member_and_reports_a_lease_lost_without_any(user):
 
 
 def test_the_example_of_the_manual(installed):
-    text = pathlib.Path("docs/c-library.md").read_text(encoding="utf-8")
-    (installed / "hello.c").write_text(re.search(r"```c\n(.*?)```", text, re.S)[1])
+    shutil.copy("examples/api/hello.c", installed)
     with SecureCluster(1) as cluster:
-        program = cluster.start(build(installed, "hello.c"))
+        program = cluster.start(build(installed, "hello.c", "-std=c23"))
         assert (program.line(), program.wait()) == ("hello", 0)
 
 
