@@ -2,13 +2,10 @@
 
 import os
 
-import pytest
-
 from harness.cluster import BUILD, run
 
 SCRIPTS = os.path.join(os.path.dirname(__file__), "..", "interop", "compatibility")
 
 
-@pytest.mark.parametrize("script", ["table", "flags"])
-def test_the_document_is_up_to_date(script):
-    run([os.path.join(SCRIPTS, script), "--build", BUILD, "--check"])
+def test_the_document_is_up_to_date():
+    run([os.path.join(SCRIPTS, "table"), "--build", BUILD, "--check"])

@@ -4,7 +4,7 @@
 
 # The tools that read this file are based on clang, which does not know gcc-specific warnings.
 compile_commands.json: $(GEN_H) ## the compilation database, for clangd and clang-tidy
-	@tools/make/compile-commands clang-22 $(ALL_CPPFLAGS) $(LLHTTP_CPPFLAGS) -Itools/library \
+	@tools/make/compile-commands clang-22 $(ALL_CPPFLAGS) $(LLHTTP_CPPFLAGS) -Iclient/library \
 		$(filter-out $(GCC_WARN) -fzero-init-%,$(ALL_CFLAGS)) $(CLANG_WARN) >$@
 
 tidy: have-tidy ## run clang-tidy on the product, or on T='FILE DIRECTORY...'

@@ -90,9 +90,8 @@ SUITES := common cli clients failover gateway metrics operation compatibility fu
 peers: ## build etcd 3.7 and its tools into build/peers
 	@tests/interop/build build/peers
 
-compatibility: all ## regenerate the pages that list flags, methods, metrics and commands
+compatibility: all ## regenerate the page that lists flags, methods, metrics and commands
 	@tests/interop/compatibility/table --build $(B)
-	@tests/interop/compatibility/flags --build $(B)
 
 conformance: have-conformance all ## test with other projects' suites and clients: all, or SUITE=common
 	+@$(MAKE) --no-print-directory -j1 $(addprefix conformance-,$(or $(SUITE),$(SUITES)))

@@ -58,7 +58,7 @@ def test_python(python, name):
 
 
 def test_python_example_of_the_api_page(python):
-    program = re.search(r"^```python\n(.*?)^```$", PAGE, re.M | re.S)[1]
+    program = (ROOT / "examples/api/example.py").read_text(encoding="utf-8")
     with Cluster(1) as cluster:
         port = cluster.start().endpoints.rpartition(":")[2]
         assert run([python, "-c", program.replace("2379", port)]).stdout == b"visits: 1\nservices/web/1\n"
