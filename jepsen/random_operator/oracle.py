@@ -2,7 +2,8 @@
 
 Every write is a transaction that moves the key `head` from the ID of an earlier write, its parent, to its own
 ID, and creates the key w/ID. The writes thus form a tree, even those whose outcome is unknown, and every valid
-state of the keys is a path from a root. docs/internals/jepsen.md lists the properties, and the exceptions granted here.
+state of the keys is a path from a root. docs/internals/jepsen.md#the-oracle lists the properties, and
+docs/internals/testing.md#the-real-operator the exceptions granted here.
 """
 
 import collections

@@ -1,5 +1,5 @@
 """The random operator's oracle (jepsen/random_operator/oracle.py) rejects bad histories, and its exceptions
-are no wider than docs/internals/jepsen.md says."""
+are no wider than docs/internals/testing.md#the-real-operator says."""
 
 import pathlib
 import runpy

@@ -2,6 +2,7 @@
  *
  * A pass means little if the checkers looked away, so every run and batch prints these counts. Some
  * checks run in every turn, so the number of affected runs is printed as well.
+ * docs/internals/testing.md#exemptions gives the reason for each.
  *
  * Thread: the simulator's. Each run is assumed to have its own process. */
 #ifndef TESTS_SIM_EXEMPT_H
