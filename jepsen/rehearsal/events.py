@@ -25,7 +25,7 @@ def kill(world, host):
 
 
 def switch(world, load):
-    command, check = world.steps("switch-over")
+    command, check = world.steps("failover.md#switch-over")
     world.take(command)
     world.members, world.standbys = world.standbys, world.members
     load.follow_the_members()
@@ -70,7 +70,7 @@ def lose_a_site(world, load):
 
 @event()
 def replace_a_member(world, load):
-    world.follow("replace-a-member")
+    world.follow("operations.md#replace-a-member")
     world.members[2] = REPLACEMENT
     load.follow_the_members()
 
@@ -81,7 +81,7 @@ def renew_certificates(world, _):
         return {world.sh(f"openssl s_client -connect {host}:2379 </dev/null 2>/dev/null | openssl x509 -noout -serial")
                 for host in world.members + world.standbys}
     old = served()
-    world.follow("renew-certificates")
+    world.follow("security.md#renew-a-certificate")
     wait_until(lambda: not old & served(), "a node still presents its old certificate")
 
 
@@ -95,7 +95,8 @@ def undo_a_deletion(world, _):
     world.sh("holdfastctl del board/ --prefix", "100")
     wait_until(incident, "the deletion is not listed")
     number = incident()[1]
-    world.take(world.steps("undo-an-incident", lambda text: re.sub(r"(undo|Incident) 1\b", rf"\1 {number}", text))[1])
+    steps = world.steps("undo.md#undo-an-incident", lambda text: re.sub(r"(undo|Incident) 1\b", rf"\1 {number}", text))
+    world.take(steps[1])
     assert world.sh("holdfastctl get board/ --prefix") == before, "undo has not restored the keys"
 
 
@@ -119,7 +120,7 @@ def lose_everything(world, load):
         world.replace_disk(host)
         world.power_on(host)
     numbers = " ".join(host.rpartition(".")[2] for host in world.members)
-    world.follow("restore-a-lost-cluster", lambda text: text.replace("in 1 2 3", f"in {numbers}"))
+    world.follow("recovery.md#restore-a-lost-cluster", lambda text: text.replace("in 1 2 3", f"in {numbers}"))
     world.sh("holdfastctl apply --yes prod")  # starts the standbys
 
 

@@ -43,8 +43,8 @@ def create(world):
         truncate -s 16 /srv/past/clock""")
     set_back(world, YEAR_S)
     world.environment = "export PATH=/srv/past:$PATH LD_PRELOAD=/srv/past/clock.so HOLDFAST_CLOCK=/srv/past/clock\n"
-    world.follow("set-up-a-cluster", lambda text: re.sub("'s3://.*'", f"file://{ARCHIVE}", text))
-    world.follow("add-an-application", lambda text: text.replace(
+    world.follow("install.md#set-up-a-cluster", lambda text: re.sub("'s3://.*'", f"file://{ARCHIVE}", text))
+    world.follow("security.md#add-an-application", lambda text: text.replace(
         "[app/]", "[app/, set/, session/, watch/, lock/, guarded/]").replace(", quota: 1GiB", ""))
     world.sh("(echo; seq -f 'put board/%g text' 100; echo; echo) | holdfastctl txn")
 
@@ -94,7 +94,7 @@ def cut_the_log(world, options):
 
 
 def move_to_the_bucket(world):
-    *prepare, hand_out = world.steps("protect-the-backup")
+    *prepare, hand_out = world.steps("backup.md#protect-the-backup")
     for step in prepare:
         world.take(step)
     url = f"s3://bucket/prod?endpoint={PROXY}\\&credentials=/etc/holdfast/backup.credentials"
@@ -111,5 +111,5 @@ def build(world, options):
     # The prune has left one base backup for each day, so their number also proves the archive's age.
     assert base_backups >= options.base_backups and segments >= options.log_s, f"{base_backups=}, {segments=}"
     move_to_the_bucket(world)
-    world.follow("set-up-standbys")
+    world.follow("failover.md#set-up-standbys")
     return f"base backups of {base_backups} days, and {segments} log segments"

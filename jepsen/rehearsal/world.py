@@ -76,11 +76,11 @@ class World(Deployment):
         self.transcript.write(output + (f"exit status {code}\n" if code else ""))
         return code, output
 
-    def steps(self, guide, edit=str):
-        return steps_of(f"how-to/{guide}.md", lambda text: edit(fill_in(text)))
+    def steps(self, section, edit=str):
+        return steps_of(section, lambda text: edit(fill_in(text)))
 
-    def follow(self, guide, edit=str):
-        for step in self.steps(guide, edit):
+    def follow(self, section, edit=str):
+        for step in self.steps(section, edit):
             self.take(step)
 
     # ---- the machines ----

@@ -307,7 +307,7 @@ def test_the_forum_survives_the_disasters_of_its_readme(machines):  # noqa: F811
         assert {topic["title"] for topic in request("/api/posts/board/tech")} == set(texts)
         machines.sh(f"holdfastctl backup mark after-{text}")  # waits for the archive
 
-    machines.follow("set-up-a-cluster")
+    machines.follow("install.md#set-up-a-cluster")
     machines.take(connect)
     start()
     request("/enter/join", name="Mara", password="secret")
@@ -317,7 +317,7 @@ def test_the_forum_survives_the_disasters_of_its_readme(machines):  # noqa: F811
     for step in start_member, lose_disks, restore:
         machines.take(step)
     post("disks")
-    machines.follow("set-up-standbys")
+    machines.follow("failover.md#set-up-standbys")
     machines.sh("kill $(cat forum.pid); tail --pid=$(cat forum.pid) -f /dev/null")
     start()
     post("standbys")

@@ -85,6 +85,6 @@ class Deployment:
     def boot(self, host):
         self.sh(f"rm /srv/machines/{host}/dead; ssh {host} systemctl start --no-block holdfast")
 
-    def follow(self, guide):
-        for step in steps_of(f"how-to/{guide}.md", as_tested):
+    def follow(self, section):
+        for step in steps_of(section, as_tested):
             self.take(step)

@@ -5,6 +5,8 @@ import re
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 BLOCK = re.compile(r"^```(sh|text)\n(.*?)^```$", re.M | re.S)
+# Blocks are matched too, so that their comments are not taken for headings.
+HEADING_OR_BLOCK = re.compile(r"^(#+) +([^\n]+)$|^```.*?^```$", re.M | re.S)
 
 
 class Step:
@@ -23,13 +25,29 @@ class Step:
             f"{self.command}\nprinted\n{output}\ninstead of\n{self.expected}"
 
 
+def text_of(page):
+    """`page` is relative to docs/. With `#anchor`, returns only that section and its subsections."""
+    path, _, anchor = page.partition("#")
+    text = (DOCS / path).read_text(encoding="utf-8")
+    if not anchor:
+        return text
+    headings = [match for match in HEADING_OR_BLOCK.finditer(text) if match[1]]
+    found = [match for match in headings if re.sub(r"[^\w\- ]", "", match[2]).lower().replace(" ", "-") == anchor]
+    assert len(found) == 1, f"{path} has {len(found)} headings #{anchor}"
+    start, level = found[0].start(), len(found[0][1])
+    ends = (match.start() for match in headings if match.start() > start and len(match[1]) <= level)
+    return text[start:next(ends, None)]
+
+
 def steps_of(page, fill_in=str):
+    """Returns the steps of a page, or of one section if `page` ends in `#anchor`."""
     steps = []
-    for language, text in BLOCK.findall(fill_in((DOCS / page).read_text())):
+    for language, text in BLOCK.findall(fill_in(text_of(page))):
         if language == "sh":
             steps.append(Step(text))
         elif steps[-1].expected is None:
             steps[-1].expected = text
         else:  # further output of the long-running command
             next(step for step in steps if step.keeps_running).expected = text
+    assert steps, f"{page} has no steps"
     return steps

@@ -210,7 +210,7 @@ def test_the_guide(tmp_path):
             done
             until holdfastctl --context before put greeting hello; do sleep 0.1; done
             holdfastctl --context before backup now""")
-        stop, *rest = steps_of("upgrade-from-rc1.md", as_tested)
+        stop, *rest = steps_of("../CHANGELOG.md#upgrading-from-100-rc1", as_tested)
         machines.take(stop)
         install(BUILD)
         for step in rest:

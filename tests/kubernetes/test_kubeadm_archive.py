@@ -1,7 +1,6 @@
-"""The commands of "Enable the archive" in docs/kubeadm.md, as they are printed there."""
+"""The commands of docs/kubernetes.md#enable-the-archive, as they are printed there."""
 
 import os
-import pathlib
 import re
 import textwrap
 
@@ -9,6 +8,7 @@ from control_plane import UNELECTED
 from machines import COMPONENTS, PATCHES
 
 from harness.cluster import HOLDFASTCTL, run, wait_until
+from harness.pages import text_of
 
 SHOP = """---
 {apiVersion: v1, kind: Pod, metadata: {name: once}, spec: {restartPolicy: Never, POD}}
@@ -20,7 +20,7 @@ SHOP = """---
 
 def example(text):
     """Returns the guide's code block that contains `text`."""
-    blocks = pathlib.Path("docs/kubeadm.md").read_text(encoding="utf-8").split("\n\n")
+    blocks = text_of("kubernetes.md#kubeadm").split("\n\n")
     found, = (block for block in blocks if block.startswith("    ") and text in block)
     return textwrap.dedent(found)
 

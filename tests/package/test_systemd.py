@@ -57,8 +57,8 @@ def follow(machine, steps):
         step.check(machine.sh(step.command))
 
 
-def guide(name):
-    return steps_of(f"how-to/{name}.md", as_tested)
+def guide(section):
+    return steps_of(section, as_tested)
 
 
 def start(machines):
@@ -185,7 +185,7 @@ def test_a_member_restarts_itself_for_a_repair(machines):
 
 def test_tls_audit_logs_and_a_key_as_credential(machines):
     first = machines[0]
-    first.sh(guide("set-up-a-cluster")[0].command)
+    first.sh(guide("install.md#set-up-a-cluster")[0].command)
     first.sh("echo '  encryption-key: credential:holdfast-key' >>prod/cluster.yaml")
     for machine, audit in zip(machines, ("/var/log/holdfast/audit.log", "journald", "syslog")):
         first.sh(f"sed -i '/^  {machine.name}:/s|}}|, audit-log: {audit}}}|' prod/cluster.yaml")
@@ -204,17 +204,18 @@ def test_tls_audit_logs_and_a_key_as_credential(machines):
 
 def test_the_guides_for_set_up_backups_and_restore(machines):
     first, second, _ = machines
-    follow(first, guide("set-up-a-cluster"))
+    follow(first, guide("install.md#set-up-a-cluster"))
     second.sh("systemctl is-active holdfast-backup@verify.timer; systemctl start holdfast-backup@verify")
     second.sh("systemctl is-active holdfast-backup@prune.timer; systemctl start holdfast-backup@prune")
     assert first.sh("find /srv/backup -path '*/verifications/*'")
     for machine in machines:
         machine.sh("systemctl stop holdfast; rm -r /var/lib/holdfast/data")
     second.sh("rmdir /var/lib/holdfast")
-    follow(first, guide("restore-a-lost-cluster"))
+    follow(first, guide("recovery.md#restore-a-lost-cluster"))
     for machine in machines:
         wait_serving(machine)
-    follow(first, steps_of("how-to/verify-backups.md", lambda text: text.replace("10.0.0.9", second.address)))
+    follow(first, steps_of("backup.md#test-and-prune-the-backup",
+                           lambda text: text.replace("10.0.0.9", second.address)))
 
 
 def test_upgrade_and_removal(machines, tmp_path):

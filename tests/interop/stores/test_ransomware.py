@@ -64,12 +64,12 @@ def fill_in(text):
 def test_recovery(machines, stolen, is_locked):  # noqa: F811
     start_minio(machines)
     start_proxy(machines)
-    *prepare, hand_out = steps_of("how-to/protect-the-backup.md", fill_in)
+    *prepare, hand_out = steps_of("backup.md#protect-the-backup", fill_in)
     for step in prepare:
         machines.take(step)
     if not is_locked:
         machines.sh("mc retention clear --default store/bucket")
-    for step in *steps_of("how-to/set-up-a-cluster.md", fill_in), hand_out:
+    for step in *steps_of("install.md#set-up-a-cluster", fill_in), hand_out:
         assert "may delete" not in machines.take(step)
     machines.sh("! grep -r bucket-pruner /srv/machines/*/etc/holdfast")
     machines.sh("holdfastctl backup now; holdfastctl backup mark named --keys prod/operator/members.keys")
@@ -85,10 +85,12 @@ def test_recovery(machines, stolen, is_locked):  # noqa: F811
         machines.sh(f"user=bucket-{role} endpoint={ENDPOINT} proxy={PROXY} backdated={time}\n{ATTACK}")
     assert machines.call("holdfastctl backup drill")[0] != 0
 
-    steps = steps_of("how-to/recover-from-ransomware.md", lambda text: fill_in(text).replace("2027-03-01T04:00:00Z", time))
+    steps = steps_of("recovery.md#recover-from-ransomware",
+                     lambda text: fill_in(text).replace("2027-03-01T04:00:00Z", time))
     for step in steps:
         if "bucket2" in step.command:
-            for new in steps_of("how-to/protect-the-backup.md", lambda text: fill_in(text).replace("bucket", "bucket2"))[:-1]:
+            again = steps_of("backup.md#protect-the-backup", lambda text: fill_in(text).replace("bucket", "bucket2"))
+            for new in again[:-1]:
                 machines.take(new)
         machines.take(step)
     machines.sh("holdfastctl apply --yes prod")
