@@ -33,7 +33,7 @@ def referenced(text):
         f"/console/{name}" for name in re.findall(r'from "\./([^"]+)"', text)]
 
 
-@pytest.mark.parametrize("page", ["backup.md", "recovery.md"])
+@pytest.mark.parametrize("page", ["backup.md", "failover.md", "recovery.md", "undo.md"])
 def test_the_linked_pages_of_the_manual_are_served(node, page):
     assert fetch(node.client_port, f"/console/{page}")[2] == (SOURCES.parents[2] / "docs" / page).read_text()
 

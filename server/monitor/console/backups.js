@@ -133,7 +133,8 @@ function archived(b, view, redraw) {
     command(ctl(["backup", "drill"])),
     !b.plainUrl && h("p", { class: "quiet" }, "These commands take the repository and its keys from the operator's context. Without one, add ",
       h("code", null, "--repository"), " and ", h("code", null, "--keys"), "."),
-    h("p", { class: "quiet" }, "See ", manual("recovery.md"), " for point-in-time recovery of a key prefix or the whole cluster."),
+    h("p", { class: "quiet" }, "See ", manual("recovery.md"), " for point-in-time recovery of a key prefix or the whole cluster, ",
+      manual("undo.md"), " to bring back deleted keys, and ", manual("failover.md"), " for the loss of a region."),
   ];
 }
 
@@ -143,7 +144,7 @@ function notArchived() {
     h("p", null, "Set --backup-repository to archive every change outside the cluster and enable point-in-time recovery."),
     h("p", null, "To save a one-off snapshot of all keys and their history, run:"),
     command(ctl(["snapshot", "save"], "backup.db")),
-    h("p", { class: "quiet" }, "See ", manual("backup.md"), " for both methods."),
+    h("p", { class: "quiet" }, "See ", manual("backup.md"), " to set up the archive."),
   ];
 }
 

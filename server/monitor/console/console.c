@@ -96,11 +96,17 @@ static const uint8_t watch_js[] = {
 static const uint8_t backup_md[] = {
 #embed "docs/backup.md"
 };
+static const uint8_t failover_md[] = {
+#embed "docs/failover.md"
+};
 static const uint8_t recovery_md[] = {
 #embed "docs/recovery.md"
 };
 static const uint8_t runbook_md[] = {
 #embed "docs/runbook.md"
+};
+static const uint8_t undo_md[] = {
+#embed "docs/undo.md"
 };
 
 static const char html_type[] = "text/html; charset=utf-8";
@@ -146,8 +152,10 @@ static const struct console_file {
     { "/console/visit.js", js_type, visit_js, sizeof visit_js },
     { "/console/watch.js", js_type, watch_js, sizeof watch_js },
     { "/console/backup.md", text_type, backup_md, sizeof backup_md },
+    { "/console/failover.md", text_type, failover_md, sizeof failover_md },
     { "/console/recovery.md", text_type, recovery_md, sizeof recovery_md },
     { "/console/runbook.md", text_type, runbook_md, sizeof runbook_md },
+    { "/console/undo.md", text_type, undo_md, sizeof undo_md },
 };
 enum { FILE_COUNT = sizeof files / sizeof files[0] };
 

@@ -1,7 +1,7 @@
 /* console.h: /console, the web console for operators. It uses the JSON gateway of the member that
  * serves it.
  *
- * Its files (*.html, *.css and *.js in this directory, and three pages of docs/) are embedded in
+ * Its files (*.html, *.css and *.js in this directory, and five pages of docs/) are embedded in
  * the binary. The page loads nothing from other origins, and its Content-Security-Policy forbids
  * all other scripts.
  *

@@ -23,7 +23,7 @@ function inline(text) {
     if (part.startsWith("**")) return h("strong", null, inline(part.slice(2, -2)));
     const link = /^\[([^\]]+)\]\(([^)]+)\)$/.exec(part);
     if (!link) return part;
-    return [h("em", null, inline(link[1])), !link[2].startsWith("#") && h("span", { class: "quiet" }, ` (docs/${link[2].split("#")[0]})`)];
+    return [h("em", null, inline(link[1])), !link[2].startsWith("#") && h("span", { class: "quiet" }, ` (docs/${link[2]})`)];
   });
 }
 
