@@ -37,6 +37,8 @@ def test_the_tarball_runs_a_cluster_from_any_path_in_an_empty_system(container, 
     run(["tar", "-xf", artifact(f"holdfast-*-{arch}.tar.gz"), "-C", tree, "--strip-components=1"])
     for name in ("observability/alerts.yaml", "observability/dashboard.json", "minio/nginx.conf"):
         assert (tree / "share/holdfast" / name).stat().st_size > 0
+    for name in ("CHANGELOG.md", "docs/runbook.md", "docs/internals/lifecycle.md"):
+        assert (tree / "share/doc/holdfast" / name).stat().st_size > 0
     container.config["process"]["env"].append("TMPDIR=/var/lib/holdfast")
     container.start("/any path/bin/holdfast-demo", "--cluster")
     container.wait_for('export PATH="/any path/bin/:$PATH"')
