@@ -7,6 +7,6 @@
 #define OLDER_FORMAT_TEXT                                                                         \
     "was written by an older version, in a format that this one does not read; stop the "         \
     "cluster, and convert the data of 1.0.0-rc.1 with `holdfastctl convert`. For the steps, and " \
-    "for earlier versions, see docs/how-to/upgrade.md"
+    "for earlier versions, see CHANGELOG.md#upgrading-from-100-rc1"
 
 #endif

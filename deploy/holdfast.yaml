@@ -1,5 +1,5 @@
 # A template for /etc/holdfast/holdfast.yaml, for a cluster that you configure by hand. `holdfastctl apply`
-# generates that file and everything that it names instead; see how-to/set-up-a-cluster.md.
+# generates that file and everything that it names instead; see docs/install.md#set-up-a-cluster.
 #
 # The keys are the flag names of holdfastd; see `man holdfastd`. The service reads the file at startup,
 # and ignores flags and environment variables. The documents named here are in the parent directory.
@@ -28,7 +28,7 @@ initial-cluster: n1=https://10.0.0.1:2380,n2=https://10.0.0.2:2380,n3=https://10
 # configured with the other's addresses. [cluster]
 #initial-cluster-token: my-cluster
 
-# Mutual TLS for clients and peers; see security.md. To create a CA and the certificates, run this once:
+# Mutual TLS for clients and peers; see docs/security.md. To create a CA and the certificates, run this once:
 #     holdfastctl certs certs n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 root
 # Then install each member's files, which it reloads when they change. On n1:
 #     install -m 644 certs/ca.crt /etc/holdfast/ca.crt
@@ -47,7 +47,7 @@ peer-client-cert-auth: true
 # or with `sudo holdfastctl` on a member.
 require-auth: true
 
-# Continuously archives every change outside the cluster, encrypted and signed; see backup.md. Use the
+# Continuously archives every change outside the cluster, encrypted and signed; see docs/backup.md. Use the
 # same repository on all members. For a directory, use file:///srv/backup, the only one that the service
 # can write to. It must be owned by the holdfast user and shared by all machines, for example over NFS.
 # To create the keys, run this once:
@@ -65,7 +65,7 @@ auto-compaction-retention: 24h
 # Puts are refused once the keys occupy this much of the disk, since a full disk would stop the member.
 # A member that receives a snapshot, after a long outage or during a repair, needs space for two copies
 # of the keys. If two do not fit, it deletes its stale copy once the other members form a quorum
-# (HoldfastSnapshotsFail in runbook.md). Set the quota to 40% to ensure that two always fit.
+# (docs/runbook.md#holdfastsnapshotsfail). Set the quota to 40% to ensure that two always fit.
 quota-backend-bytes: 80%
 
 # An extra listener for health and metrics only, for monitoring systems that must not access the keys.
@@ -79,8 +79,8 @@ quota-backend-bytes: 80%
 # debug, info, warn or error. View the log with `journalctl -u holdfast`.
 #log-level: info
 
-# Encrypts the data directory; see security.md. Set it before the first start.
+# Encrypts the data directory; see docs/security.md#encryption-at-rest. Set it before the first start.
 #encryption-key: file:/etc/holdfast/key
 
-# The audit log; see security.md. Accepts journald, syslog, or a file under /var/log/holdfast.
+# The audit log; see docs/security.md. Accepts journald, syslog, or a file under /var/log/holdfast.
 #audit-log: /var/log/holdfast/audit.log

@@ -124,10 +124,11 @@ struct error hidden_describe(const struct hidden_archive *hidden)
     struct error text;
     char time[LOG_TIME_BYTES];
     log_time_format(hidden->since_ms, time);
-    error_set(&text,
-              "files of cluster %016" PRIx64 " were deleted or overwritten at %s or earlier. To "
-              "restore from the bucket's old versions, see docs/how-to/recover-from-ransomware.md",
-              hidden->newest.cluster_id, time);
+    error_set(
+        &text,
+        "files of cluster %016" PRIx64 " were deleted or overwritten at %s or earlier. To "
+        "restore from the bucket's old versions, see docs/recovery.md#recover-from-ransomware",
+        hidden->newest.cluster_id, time);
     return text;
 }
 

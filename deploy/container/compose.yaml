@@ -2,7 +2,7 @@
 #     docker compose -f deploy/container/compose.yaml up
 #     holdfastctl --endpoints localhost:2379,localhost:22379,localhost:32379 put greeting hello
 # It has no TLS, authentication or backup, so its ports are published on loopback only. For production,
-# see docs/how-to/set-up-a-cluster.md or docs/kubernetes.md.
+# see docs/install.md#set-up-a-cluster or docs/kubernetes.md.
 name: holdfast
 
 x-member: &member

@@ -67,7 +67,8 @@ static void shrink(struct daemon_sizes *sizes, uint64_t limit)
         sizes->unflushed_bytes_max = limit / MEMTABLE_SHARE;
 }
 
-/* Returns the memory that clients can fill, apart from that of their calls (docs/sizing.md). */
+/* Returns the memory that clients can fill, apart from that of their calls
+ * (docs/internals/limits.md#worst-case-memory). */
 static uint64_t committed_bytes(const struct daemon_sizes *sizes)
 {
     enum { UNCOMMITTED_BYTES = 30 << 20, REQUESTS_BYTES_MIN = 18 << 20 };

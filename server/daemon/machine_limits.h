@@ -8,8 +8,8 @@
 
 /* Scales the defaults to the memory of the machine or container, and applies the flags that
  * override them. A small machine gets fewer calls and watches, and less memory for requests,
- * responses and memtables, so that together they fit in 512 MiB or more (docs/sizing.md). A large
- * one admits more clients. Pure. */
+ * responses and memtables, so that together they fit in 512 MiB or more
+ * (docs/internals/limits.md#worst-case-memory). A large one admits more clients. Pure. */
 void machine_limits_fit_memory(struct daemon_sizes *sizes, const struct options *flags,
                                uint64_t memory_bytes);
 

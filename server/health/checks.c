@@ -379,10 +379,10 @@ static void check_pruning(const struct check *c, const Holdfastpb__MemberStatsRe
     enum { UNPRUNED_DAYS_MAX = 7 };
     uint64_t days = health_statistic(leader, "holdfast_archive_unpruned_seconds") / (DAY_MS / 1000);
     if (days > UNPRUNED_DAYS_MAX)
-        health_note(
-            c, HEALTH_WARNING,
-            "To save space, schedule `holdfastctl backup prune` (docs/how-to/verify-backups.md).",
-            "the archive has outgrown its retention by %" PRIu64 " days", days);
+        health_note(c, HEALTH_WARNING,
+                    "To save space, schedule `holdfastctl backup prune` "
+                    "(docs/backup.md#test-and-prune-the-backup).",
+                    "the archive has outgrown its retention by %" PRIu64 " days", days);
 }
 
 static void check_backups(const struct check *c)

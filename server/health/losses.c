@@ -139,9 +139,9 @@ static void check_domain(const struct check *c, const struct health_loss *loss)
         health_note(
             c, HEALTH_WARNING,
             h->has_witness
-                ? "Spread the voters evenly over two zones (docs/topologies.md)."
+                ? "Spread the voters evenly over two zones (docs/plan.md#topologies)."
                 : "Spread the voters over three zones, or evenly over two with --witness and "
-                  "`holdfastctl witness add` (docs/topologies.md).",
+                  "`holdfastctl witness add` (docs/plan.md#topologies).",
             "losing zone %s loses quorum", loss->domain);
 }
 

@@ -306,8 +306,8 @@ static const char *tolerance_fix(const struct health *h)
         return "Do not restart a member until all voters are healthy.";
     if (h->voters == 2 && !h->has_witness)
         return "Add a third member, or set --witness on both and run `holdfastctl witness add` "
-               "(docs/topologies.md).";
-    return "Run three or five members (docs/topologies.md).";
+               "(docs/plan.md#topologies).";
+    return "Run three or five members (docs/plan.md#topologies).";
 }
 
 static void check_endpoints(const struct check *c)
@@ -384,7 +384,7 @@ void health_check_quorum(const struct check *c)
     if (h->view->is_read_only) {
         health_note(c, HEALTH_UNKNOWN,
                     "Run doctor on the members' machines. If their region is lost, fail over "
-                    "(docs/how-to/fail-over.md).",
+                    "(docs/failover.md#fail-over).",
                     "only a standby has responded, which cannot tell how the members are");
         return;
     }

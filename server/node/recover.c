@@ -330,7 +330,8 @@ static enum exit_code conversion_error(const struct node *node, enum store_err e
                              "member's data directory, so that it gets a copy from the leader";
     error_set(error,
               "cannot convert the store %.150s to the new format: %.250s. Nothing was changed, so "
-              "the previous version still starts. %s%s; see docs/how-to/upgrade.md",
+              "the previous version still starts. %s%s; see "
+              "docs/operations.md#the-conversion-of-the-store",
               node->options.store_path, cause->message,
               err == STORE_E_NOSPACE ? "Free up space or enlarge the disk"
                                      : "Restore a backup with this version",

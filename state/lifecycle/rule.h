@@ -1,4 +1,4 @@
-/* rule.h: the transition table of a node (docs/lifecycle.md).
+/* rule.h: the transition table of a node (docs/internals/lifecycle.md).
  *
  * Peers, the repository and the operator only supply events. This table alone decides what state
  * follows, and what becomes of the directory. Fencing is a state of the cluster, and is not here

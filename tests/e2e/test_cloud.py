@@ -1,4 +1,4 @@
-"""Backups on a cloud that throttles, fails and expires its tokens (docs/object-stores.md)."""
+"""Backups on a cloud that throttles, fails and expires its tokens (docs/backup.md#object-stores)."""
 
 import json
 import subprocess

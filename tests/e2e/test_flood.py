@@ -1,5 +1,5 @@
 """While an anonymous client floods the leader from one address, root logs in and writes over TLS from addresses
-that the member has never seen, and there is no election (docs/threat-model.md)."""
+that the member has never seen, and there is no election (docs/security.md#threat-model)."""
 
 import collections
 import concurrent.futures

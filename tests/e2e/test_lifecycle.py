@@ -1,4 +1,4 @@
-"""The rows of docs/lifecycle.md that no other file covers, and damage to the node record."""
+"""The rows of docs/internals/lifecycle.md that no other file covers, and damage to the node record."""
 
 import json
 import os

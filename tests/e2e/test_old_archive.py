@@ -1,7 +1,7 @@
 """Recovery from an archive with a day of segments and heartbeats, in a bucket with the latency of S3 (A1).
 
-The tests limit requests, as docs/recovery.md says, and only print times, which `pytest -s` shows. With ENCRYPTED=1, the
-archive has keys, and the tests take over ten minutes.
+The tests limit requests, as docs/internals/benchmarks.md#the-cost-of-the-archive says, and only print times, which
+`pytest -s` shows. With ENCRYPTED=1, the archive has keys, and the tests take over ten minutes.
 """
 
 import contextlib

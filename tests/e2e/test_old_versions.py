@@ -13,7 +13,7 @@ from harness.cluster import Cluster, ctl, holdfastctl, wait_until
 from harness.fake_s3 import VersionedBucket, failure
 from harness.membership import get, put
 
-ADVICE = "recover-from-ransomware.md"
+ADVICE = "docs/recovery.md#recover-from-ransomware"
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Two members and a witness in a directory (docs/topologies.md)."""
+"""Two members and a witness in a directory (docs/plan.md#two-sites-and-a-witness)."""
 
 import shutil
 import signal

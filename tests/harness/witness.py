@@ -1,4 +1,4 @@
-"""Clusters in two sites, with a witness in a directory (docs/topologies.md)."""
+"""Clusters in two sites, with a witness in a directory (docs/plan.md#two-sites-and-a-witness)."""
 
 import contextlib
 import tempfile

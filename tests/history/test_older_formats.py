@@ -1,4 +1,4 @@
-"""Data from before 1.0.0-rc.1 reaches this version by the steps in docs/upgrade-from-rc1.md.
+"""Data from before 1.0.0-rc.1 reaches this version by the steps in CHANGELOG.md#earlier-versions.
 
 It comes from the real programs of a commit, or from the tarballs that the tests of a commit had saved.
 """

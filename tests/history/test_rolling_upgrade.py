@@ -74,7 +74,7 @@ class Regions:
             self.expect_healthy()
 
     def rolling_restart_with(self, directory):
-        """The steps of docs/how-to/upgrade.md. The standbys go last."""
+        """The steps of docs/operations.md#upgrade-or-restart. The standbys go last."""
         self.install(directory, [None, *self.hosts])
         self.sh(f"{CTL} rolling-restart --unit holdfast")
         self.restart_with(directory, self.standbys)

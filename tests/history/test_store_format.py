@@ -1,5 +1,5 @@
 """Stores that the real 1.0.0-rc.2 has written are converted, and a cluster can go back to that release in the ways
-that docs/how-to/upgrade.md describes."""
+that docs/operations.md#roll-back-to-100-rc2 describes."""
 
 import pathlib
 import random

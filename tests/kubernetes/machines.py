@@ -1,4 +1,4 @@
-"""Machines with containerd and a kubelet, which kubeadm makes into a cluster as docs/kubeadm.md describes."""
+"""Machines with containerd and a kubelet, which kubeadm makes into a cluster (docs/kubernetes.md#kubeadm)."""
 
 import base64
 import contextlib

@@ -1,5 +1,5 @@
-"""docs/moving-from-bitnami.md: the chart takes over the volumes of an etcd that has the names, paths and user of
-Bitnami's chart. Bitnami's image and scripts do not run."""
+"""docs/moving-from-etcd.md#bitnamis-chart: the chart takes over the volumes of an etcd that has the names, paths and
+user of Bitnami's chart. Bitnami's image and scripts do not run."""
 
 import images
 from chart import Load, Release, timed

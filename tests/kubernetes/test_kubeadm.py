@@ -1,4 +1,4 @@
-"""docs/kubeadm.md, with the real kubeadm and a client that writes throughout."""
+"""docs/kubernetes.md#kubeadm, with the real kubeadm and a client that writes throughout."""
 
 import contextlib
 import functools

@@ -50,7 +50,8 @@ standby_copy_fn standby_copy_stage; /* its owner is the host */
 bool standby_copy_is_due(struct sim_host *h);
 
 /* Does what the operator must for a running member that has seen no term, and so is never demoted
- * (docs/recovery.md): stops it, so that its directory is replaced with a copy. */
+ * (docs/failover.md#if-a-member-is-not-demoted): stops it, so that its directory is replaced with a
+ * copy. */
 void standby_copy_request_if_no_term(struct sim_host *h);
 
 /* Installs a copy of the newest base backup on a host without a process. Wipes its disk

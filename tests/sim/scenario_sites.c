@@ -1,5 +1,5 @@
-/* Two sites and a witness: one scenario for each failure in docs/topologies.md. The nodes with even
- * numbers are one site, and those with odd numbers the other, 20 ms apart. */
+/* Two sites and a witness: one scenario for each failure in docs/plan.md#two-sites-and-a-witness.
+ * The nodes with even numbers are one site, and those with odd numbers the other, 20 ms apart. */
 #include <inttypes.h>
 
 #include "backup/repository/probe.h"

@@ -35,7 +35,7 @@ spec:
          variables.confirmed == string(variables.wanted) && dyn(object).spec.template == dyn(oldObject).spec.template)
       message: >-
         refusing to scale down, which could lose quorum: remove one member at a time, change nothing else,
-        and confirm it with the chart's scaleDownTo, as docs/kubernetes.md describes
+        and confirm it with the chart's scaleDownTo, as docs/kubernetes.md#scale-down describes
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

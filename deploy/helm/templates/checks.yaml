@@ -44,7 +44,7 @@
 {{- end }}
 {{- range $flags }}
 {{- if regexMatch "^--force-new-cluster(=|$)" (toString .) }}
-{{- fail "--force-new-cluster must not be set for all pods, or kept in Helm's history: see \"Recover from a lost majority\" in docs/kubernetes.md" }}
+{{- fail "--force-new-cluster must not be set for all pods, or kept in Helm's history: see docs/kubernetes.md#recover-from-a-lost-majority" }}
 {{- end }}
 {{- end }}
 
@@ -53,7 +53,7 @@
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $settingsHash := dig "metadata" "annotations" "holdfast/settings-hash" "" $statefulSet }}
 {{- if and $statefulSet (not $settingsHash) }}
-{{- fail (printf "the StatefulSet %s does not belong to this chart: see docs/moving-from-bitnami.md" $name) }}
+{{- fail (printf "the StatefulSet %s does not belong to this chart: see docs/moving-from-etcd.md#bitnamis-chart" $name) }}
 {{- end }}
 
 {{- /* The longest list has every pod that may be a member, whether or not it is running. */}}
@@ -73,7 +73,7 @@
 {{- fail (printf "an earlier installation had %d members: set replicas to %d to resume it, or delete its volumes and the ConfigMap %s-members-%d to start afresh" $listed $listed $name $listed) }}
 {{- end }}
 {{- if or (not $isConfirmed) (ne (add1 $replicas) $listed) (eq $replicas 1) }}
-{{- fail (printf "refusing to scale down from %d to %d replicas, which could lose quorum: confirm it with scaleDownTo, one member at a time, and then remove that member and the ConfigMap %s-members-%d, as docs/kubernetes.md describes" $listed $replicas $name $listed) }}
+{{- fail (printf "refusing to scale down from %d to %d replicas, which could lose quorum: confirm it with scaleDownTo, one member at a time, and then remove that member and the ConfigMap %s-members-%d, as docs/kubernetes.md#scale-down describes" $listed $replicas $name $listed) }}
 {{- end }}
 {{- /* Until the stopped member is removed, the cluster may not tolerate a restart. */}}
 {{- if ne $settingsHash (include "holdfast.settingsHash" .) }}

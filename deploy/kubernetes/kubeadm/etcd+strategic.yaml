@@ -1,4 +1,4 @@
-# Pass this directory with --patches to kubeadm init, join and upgrade; see docs/kubeadm.md.
+# Pass this directory with --patches to kubeadm init, join and upgrade; see docs/kubernetes.md#kubeadm.
 #
 # Holdfast's image runs as an unprivileged user, but kubeadm makes the data directory and the keys
 # accessible to root only. As their owner, Holdfast needs none of root's capabilities.

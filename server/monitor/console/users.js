@@ -53,7 +53,7 @@ function table(title, headings, { rows, count }, describe) {
 function commands(values, redraw) {
   const { user, role, prefix } = values;
   return h("section", null, h("h2", null, "Change users and roles"),
-    h("p", { class: "quiet" }, "These commands require the root role. For a user with a certificate, see docs/how-to/add-an-application.md."),
+    h("p", { class: "quiet" }, "These commands require the root role. For a user with a certificate, see docs/security.md#add-an-application."),
     h("div", { class: "fields" }, field("User", values, "user", redraw), field("Role", values, "role", redraw), field("Prefix", values, "prefix", redraw)),
     commandTable([
       ["Add a user", ["user", "add"], user],

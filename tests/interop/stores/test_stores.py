@@ -1,4 +1,4 @@
-"""One suite for every object store that docs/object-stores.md lists as tested."""
+"""One suite for every object store that docs/backup.md#tested-stores lists."""
 
 import base64
 import functools

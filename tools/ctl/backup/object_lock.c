@@ -22,5 +22,5 @@ void object_lock_print(struct repository *repository, struct output *o)
         output_line(o,
                     "Locked    no: whoever may write to the repository may be able to destroy the "
                     "backup;\n"
-                    "          see docs/how-to/protect-the-backup.md\n");
+                    "          see docs/backup.md#protect-the-backup\n");
 }

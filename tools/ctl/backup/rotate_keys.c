@@ -305,7 +305,7 @@ static bool rotation_finish(struct rotation *r, struct ctl_error *ret_error)
     fputs(", and restart them in any order.\n"
           "Each node encrypts to the old keys until it is restarted.\n"
           "The signing key has not changed. If a member or standby was compromised, see\n"
-          "\"Replace a compromised signing key\" in backup.md.\n",
+          "\"Replace a compromised signing key\" in docs/backup.md.\n",
           out);
     return true;
 }

@@ -84,7 +84,7 @@ bool conversion_check_space(const struct ctl *ctl, struct slice standbys, struct
            error_set(error,
                      "nothing was restarted, because this version needs free disk space for a "
                      "second copy of each store, to convert it: %.600s. Free up space or enlarge "
-                     "the disk; see docs/how-to/upgrade.md",
+                     "the disk; see docs/operations.md#the-conversion-of-the-store",
                      lacking.message);
 }
 

@@ -205,7 +205,7 @@ static void print_steps(struct output *o, const struct data_dir_info *best, bool
         "   force-new-cluster: true\n"
         "%s"
         "4. Add members with empty data directories: holdfastd --join PEER_URL_OF_THIS_MEMBER\n"
-        "   With cluster.yaml, follow docs/how-to/recover-from-quorum-loss.md instead.\n",
+        "   With cluster.yaml, follow docs/recovery.md#recover-from-quorum-loss instead.\n",
         best->dir, SHELL_WORD(best->dir), SHELL_WORD(best->dir),
         needs_key ? "   For this one start, add the recovery key to the file in --backup-keys.\n"
                   : "");

@@ -70,8 +70,10 @@ static void print_next(struct output *o, uint32_t level, uint32_t newest, size_t
                        "rollback is\n"
                        "no longer possible.\n");
     if (level != newest)
-        output_line(o, "To roll back to 1.0.0-rc.2, replace the upgraded members one at a time: it "
-                       "cannot read\ntheir data directories. See docs/how-to/upgrade.md.\n");
+        output_line(
+            o,
+            "To roll back to 1.0.0-rc.2, replace the upgraded members one at a time: it "
+            "cannot read\ntheir data directories. See docs/operations.md#roll-back-to-100-rc2.\n");
 }
 
 /* Waits for the feature level to rise. The leader has accepted the request, but a leader change

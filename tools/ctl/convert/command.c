@@ -113,7 +113,8 @@ const struct ctl_command ctl_convert_command = {
         "Stop all members and standbys first. Convert the data directory of each, and then\n"
         "every repository. The old data is kept, so that 1.0.0-rc.1 can start again: a data\n"
         "directory's as member.rc1, and an archive where it is. An old witness is closed.\n"
-        "If the command is interrupted, repeat it. docs/upgrade-from-rc1.md has all steps.",
+        "If the command is interrupted, repeat it. For all steps, see\n"
+        "CHANGELOG.md#upgrading-from-100-rc1.",
     .examples = "holdfastctl convert /var/lib/holdfast/data\n"
                 "holdfastctl convert s3://bucket/prod s3://bucket/prod-2 --keys recovery.key "
                 "--backup-keys members.keys",

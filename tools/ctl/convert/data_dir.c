@@ -94,7 +94,8 @@ static bool record_convert(struct conversion *c)
     if (!record_is_old(file, half))
         memcpy(file, file + half, half);
     if (!record_is_old(file, half))
-        return error_set(c->error, "it is older than 1.0.0-rc.1; see docs/upgrade-from-rc1.md");
+        return error_set(c->error,
+                         "it is older than 1.0.0-rc.1; see CHANGELOG.md#earlier-versions");
     put_le32(file + AT_FORMAT, NEW_RECORD_FORMAT);
     put_le64(file, record_checksum(file));
     memcpy(file + half, file, half);

@@ -136,7 +136,7 @@ void deployment_retire(struct deployment *d, const char *name, const char *host)
             d, "Once revoked, a retired machine's certificates give no access. Its other secrets\n"
                "remain usable: the bucket's credentials, the backup's signing key, and anything\n"
                "else in /etc/holdfast. Erase its disk or, if it is lost, replace those secrets as\n"
-               "docs/how-to/replace-a-member.md describes.");
+               "docs/security.md#if-a-machine-is-lost-or-stolen describes.");
 }
 
 const char *deployment_removed_clients(const struct deployment *d)

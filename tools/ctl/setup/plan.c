@@ -103,13 +103,14 @@ static void outage_plan(struct planner *p)
     if (!answers)
         stop(p, "ssh reaches none of the machines");
     else if (!has_data)
-        stop(p,
-             "the cluster has existed, but none of the machines that answer has its data. They "
-             "have their files, so you can restore it: see docs/how-to/restore-a-lost-cluster.md");
+        stop(
+            p,
+            "the cluster has existed, but none of the machines that answer has its data. They "
+            "have their files, so you can restore it: see docs/recovery.md#restore-a-lost-cluster");
     else
         stop(p, "no leader responds on port 2379. Run `holdfastctl doctor`, and see "
-                "docs/how-to/diagnose-a-cluster.md or, if the primary region is lost, "
-                "docs/how-to/fail-over.md");
+                "docs/operations.md#diagnose-a-cluster or, if the primary region is lost, "
+                "docs/failover.md#fail-over");
 }
 
 /* ---- what rules out a change ---- */

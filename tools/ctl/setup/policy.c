@@ -187,6 +187,6 @@ const char *policy_advice(const char *path)
     return str_format(
         "The IAM policies for the members, the pruner and a recovery, and the bucket's lifecycle\n"
         "rules, are the JSON files in %s. They protect the backup only in a bucket with\n"
-        "versioning and object lock: see docs/how-to/protect-the-backup.md.",
+        "versioning and object lock: see docs/backup.md#protect-the-backup.",
         path);
 }

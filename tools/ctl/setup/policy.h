@@ -1,5 +1,5 @@
 /* policy.h: least-privilege IAM policies for a repository on S3, and the lifecycle rules that they
- * depend on. docs/how-to/protect-the-backup.md explains how to install them.
+ * depend on. docs/backup.md#protect-the-backup explains how to install them.
  *
  * No policy can destroy a version, so whatever an intruder deletes or overwrites remains readable
  * until the lifecycle rule expires it. That period begins with the attack, whereas an object lock

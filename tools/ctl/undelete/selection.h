@@ -1,7 +1,8 @@
 /* selection.h: decides which Kubernetes objects an undelete writes, and in which order.
  *
  * The candidates are a namespace with its objects, or one object, with their dependents and the
- * volumes that their claims were bound to. docs/kubernetes-undelete.md explains the rules.
+ * volumes that their claims were bound to. docs/undo.md#undelete-a-kubernetes-namespace explains
+ * the rules.
  *
  * Owner:    the caller (embedded), who calls selection_done even after a failure.
  * Thread:   one; blocking.

@@ -56,7 +56,7 @@ Test(machine_limits, a_small_machine_admits_fewer_calls_and_watches)
     }
 }
 
-/* The rows of "Worst-case memory" in docs/sizing.md. */
+/* The rows of docs/internals/limits.md#worst-case-memory. */
 static uint64_t worst_case_bytes(const struct daemon_sizes *s)
 {
     uint64_t response = s->responses_bytes_max;
