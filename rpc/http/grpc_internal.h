@@ -116,6 +116,9 @@ struct grpc_server {
     struct list waiting_lanes;      /* struct http2_lane with waiting calls, in round-robin order */
     struct timer memory_timer;      /* set while any request or response waits */
     struct grpc_call *oversized;    /* the waiting call that large responses yield to, or NULL */
+    /* A queue counts as moving for a while after it has been granted memory. */
+    uint64_t responses_move_until_ms;
+    uint64_t reservations_move_until_ms;
     uint64_t streams_yield_until_ms; /* a paused stream was evicted shortly before */
     uint64_t deadlines_end_us; /* end of this turn's slice for expiring calls; 0: not started */
 

@@ -21,6 +21,7 @@ constexpr uint64_t SPARE_PARTS = 64; /* in addition to the response, if that is 
 
 constexpr uint64_t CHECK_MS = 250;
 constexpr uint64_t BLIND_PACE_BYTES = 32 << 10;
+constexpr uint64_t PATIENT_MS = 5 * (uint64_t)GRPC_PAUSED_MS;
 constexpr uint64_t STREAMS_YIELD_MS = 2 * (uint64_t)GRPC_PAUSED_MS;
 
 /* ---- admission ---- */
@@ -204,6 +205,9 @@ static bool grant(struct grpc_call *call, struct list *granted)
         return false;
     }
     dequeue(call);
+    if (bytes > HTTP2_SMALL_BYTES)
+        call->server->responses_move_until_ms =
+            io_now_ms(call->server->options.io) + GRPC_PAUSED_MS;
     /* The response is built again, and may have grown a little. */
     uint64_t available = budget_available(grpc_account_of(call), BUDGET_RESPONSE_BYTES);
     if (can_fit)
@@ -253,6 +257,14 @@ static uint64_t shortfall(struct grpc_server *server)
     return missing_max + wanted;
 }
 
+/* Returns how long a client may pause. An overloaded client neglects some of its connections for
+ * seconds, which holds nobody up while the queue is moving. */
+static uint64_t patience_ms(const struct grpc_server *server)
+{
+    bool is_moving = io_now_ms(server->options.io) < server->responses_move_until_ms;
+    return is_moving ? PATIENT_MS : GRPC_PAUSED_MS;
+}
+
 static void streams_yield(struct grpc_server *server)
 {
     server->streams_yield_until_ms = io_now_ms(server->options.io) + STREAMS_YIELD_MS;
@@ -282,7 +294,8 @@ static uint64_t request_evict(struct grpc_server *server, struct http2_stream *s
 /* Ends paused streams of the connection until `wanted` bytes are freed, and returns how many were.
  * No reset could tell a client that its write has taken effect, so the response to one is given as
  * long as a stalled connection, and is then closed with it. */
-static uint64_t conn_reclaim(struct grpc_server *server, struct conn *c, uint64_t wanted)
+static uint64_t conn_reclaim(struct grpc_server *server, struct conn *c, uint64_t wanted,
+                             uint64_t paused_ms_max)
 {
     struct http2 *session = c->session;
     uint64_t freed = 0;
@@ -292,8 +305,8 @@ static uint64_t conn_reclaim(struct grpc_server *server, struct conn *c, uint64_
         struct grpc_call *call = (struct grpc_call *)s;
         uint64_t paused_ms = http2_stream_paused_ms(s);
         if (s->request) {
-            freed += paused_ms >= GRPC_PAUSED_MS ? request_evict(server, s) : 0;
-        } else if (call->is_repeatable && paused_ms >= GRPC_PAUSED_MS) {
+            freed += paused_ms >= paused_ms_max ? request_evict(server, s) : 0;
+        } else if (call->is_repeatable && paused_ms >= paused_ms_max) {
             freed += s->out.capacity;
             evict(call);
         } else if (!call->is_repeatable && paused_ms >= server->options.write_stall_ms) {
@@ -306,10 +319,10 @@ static uint64_t conn_reclaim(struct grpc_server *server, struct conn *c, uint64_
 
 /* An HTTP/1.1 response can end only with its connection. Its status has been sent, so the client
  * knows if a write has taken effect. Returns how many bytes are freed. */
-static uint64_t http1_reclaim(struct grpc_server *server, struct conn *c)
+static uint64_t http1_reclaim(struct grpc_server *server, struct conn *c, uint64_t paused_ms_max)
 {
     uint64_t held = conn_account(c)->held[BUDGET_RESPONSE_BYTES];
-    if (conn_blocked_ms(c) < GRPC_PAUSED_MS)
+    if (conn_blocked_ms(c) < paused_ms_max)
         return 0;
     server->counters.responses_evicted++;
     streams_yield(server);
@@ -318,7 +331,8 @@ static uint64_t http1_reclaim(struct grpc_server *server, struct conn *c)
 }
 
 /* Visits the connections that hold at least a quarter of `held_max`, and no more than that. */
-static uint64_t band_reclaim(struct grpc_server *server, uint64_t held_max, uint64_t wanted)
+static uint64_t band_reclaim(struct grpc_server *server, uint64_t held_max, uint64_t wanted,
+                             uint64_t paused_ms_max)
 {
     struct list *all = &server->conns.all;
     uint64_t freed = 0;
@@ -327,8 +341,9 @@ static uint64_t band_reclaim(struct grpc_server *server, uint64_t held_max, uint
         at = at->next;
         uint64_t held = conn_account(c)->held[BUDGET_RESPONSE_BYTES];
         if (held > held_max / 4 && held <= held_max && c->state == CONN_OPEN && c->session)
-            freed += c->protocol == CONN_HTTP2 ? conn_reclaim(server, c, wanted - freed)
-                                               : http1_reclaim(server, c);
+            freed += c->protocol == CONN_HTTP2
+                         ? conn_reclaim(server, c, wanted - freed, paused_ms_max)
+                         : http1_reclaim(server, c, paused_ms_max);
     }
     return freed;
 }
@@ -353,7 +368,8 @@ void grpc_server_on_memory_time(void *owner)
     if (!list_is_empty(&server->reservations))
         grpc_server_reclaim_reservations(server);
     uint64_t wanted = shortfall(server);
+    uint64_t paused_ms_max = patience_ms(server);
     uint64_t held_max = budget_used(&server->conns.budget, BUDGET_RESPONSE_BYTES);
     for (; wanted > 0 && held_max > HTTP2_OUT_REUSE_BYTES; held_max /= 4)
-        wanted -= min_u64(wanted, band_reclaim(server, held_max, wanted));
+        wanted -= min_u64(wanted, band_reclaim(server, held_max, wanted, paused_ms_max));
 }

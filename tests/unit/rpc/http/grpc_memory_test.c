@@ -426,6 +426,21 @@ Test(grpc_memory, a_slow_reader_keeps_its_response)
     cr_assert_eq(counters->responses_evicted, 0);
 }
 
+Test(grpc_memory, a_straggler_has_more_time_while_the_queue_moves)
+{
+    const struct reply *straggler = call(client_open(), READ, LIMIT_BYTES / 2);
+    while (counters->responses_delayed < 2)
+        call(client_open(), READ, LARGE_BYTES);
+    for (int i = 1; i <= 10; i++) {
+        cr_assert_eq(straggler->reset_code, 0);
+        call(client_open(), READ, LARGE_BYTES);
+        number_send(&clients[i], NGHTTP2_WINDOW_UPDATE, 1, WIDE);
+        advance(GRPC_PAUSED_MS / 2);
+    }
+    advance(500);
+    cr_assert_eq(straggler->reset_code, NGHTTP2_REFUSED_STREAM);
+}
+
 /* REFUSED_STREAM would make the client repeat the write. */
 Test(grpc_memory, the_response_to_a_write_ends_only_with_its_connection)
 {
@@ -540,6 +555,20 @@ Test(grpc_memory, a_paused_upload_yields_only_to_a_waiting_request)
     cr_assert_eq(holder->replies[0].reset_code, NGHTTP2_REFUSED_STREAM);
     cr_assert(upload_end(c, id, UPLOAD_BYTES));
     cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
+}
+
+Test(grpc_memory, a_paused_upload_keeps_its_memory_while_the_queue_moves)
+{
+    upload_begin(client_open(), 1100);
+    holder_open();
+    upload_begin(client_open(), UPLOAD_BYTES);
+    for (size_t i = 1; i <= 6; i++) {
+        upload_begin(client_open(), UPLOAD_BYTES);
+        cr_assert(upload_end(&clients[i], 1, UPLOAD_BYTES));
+        advance(GRPC_PAUSED_MS / 2);
+        cr_assert_not(list_is_empty(&server->reservations));
+    }
+    cr_assert_eq(counters->calls_stalled, 0);
 }
 
 Test(grpc_memory, a_slow_upload_keeps_its_memory)
