@@ -75,8 +75,8 @@ def replace(cluster, node, member_id):
 
 
 class Fleet:
-    def __init__(self, plan, cluster):
-        self.plan, self.cluster = plan, cluster
+    def __init__(self, plan, cluster, is_holdfast):
+        self.plan, self.cluster, self.is_holdfast = plan, cluster, is_holdfast
         rng = random.Random(plan.seed)
         self.data = rng.randbytes(100) * (MB // 100) if plan.is_compressible else rng.randbytes(MB)
         self.errors = collections.Counter()
@@ -200,7 +200,7 @@ class Client:
             try:
                 while not is_idle.is_set():
                     await call.write(pb.LeaseKeepAliveRequest(ID=lease))
-                    assert (await call.read()).TTL > 0
+                    assert (await call.read()).TTL > 0 or not self.fleet.is_holdfast  # etcd may not know it yet
                     await asyncio.sleep(0.3)
                 call.cancel()
             except (grpc.RpcError, asyncio.InvalidStateError):
@@ -251,7 +251,7 @@ def serve(plan, node_class):
     is_holdfast = node_class is Node
     flags = ["--sizing-memory-bytes", str(plan.memory_bytes)] * is_holdfast
     with Cluster(plan.members, flags, node_class=node_class) as cluster:
-        fleet = Fleet(plan, cluster.start())
+        fleet = Fleet(plan, cluster.start(), is_holdfast)
         asyncio.run(asyncio.wait_for(fleet.run(), 10 * WAIT_S))
         return fleet, sum(metric(n, "holdfast_responses_delayed_total") for n in cluster.nodes if is_holdfast)
 
@@ -259,7 +259,7 @@ def serve(plan, node_class):
 def check(plan):
     """Returns how many responses had to wait."""
     fleet, waits = serve(plan, Node)
-    print(f"{plan}: {waits:.0f} responses waited; at most {fleet.peak_bytes // MB} MiB")
+    print(f"{plan}: {waits:.0f} responses waited; at most {fleet.peak_bytes // MB} MiB; errors: {dict(fleet.errors)}")
     assert fleet.peak_bytes < plan.memory_bytes, plan
     if fleet.errors:
         reference = serve(plan, NewEtcd if os.path.exists(NewEtcd.program) else Etcd)[0]
