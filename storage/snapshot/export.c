@@ -97,6 +97,7 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
     enum snapshot_err err = snapshot_err_of_store(store_err_of_mdb(rc));
     if (err != SNAPSHOT_OK)
         return err;
+    const enum rev_wanted wanted = e->pages_bytes > 0 ? REV_WANT_RECORD : REV_WANT_KEY;
     struct rev_cursor records = { 0 };
     err = snapshot_err_of_store(rev_cursor_open(&records, txn, e->store->trees.rev));
     for (uint64_t bytes = 0; bytes < STEP_BYTES && err == SNAPSHOT_OK && !*ret_ended;) {
@@ -104,7 +105,7 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
         bool found;
         arena_reset(&e->arena);
         err = snapshot_err_of_store(
-            rev_cursor_seek(&records, e->pass.at, REV_WANT_RECORD, &e->arena, &record, &found));
+            rev_cursor_seek(&records, e->pass.at, wanted, &e->arena, &record, &found));
         if (err != SNAPSHOT_OK)
             break;
         *ret_ended = !found || record.mod.main > e->state.revision;
@@ -112,6 +113,7 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
             err = keys_end(e, txn);
             break;
         }
+        record.value.size = record.value_bytes; /* all that the measuring pass needs */
         err = record_put(e, &record);
         bytes += ROW_STEP_BYTES + record.key.size + record.value.size;
         e->pass.last_revision = record.mod.main;
