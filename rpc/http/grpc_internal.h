@@ -18,6 +18,8 @@ enum {
     GRPC_UPLOAD_STALL_MS = 10 * 1000,
     /* less does not count as progress, unless it completes a message */
     GRPC_PROGRESS_BYTES = 8 * 1024,
+    GRPC_CHALLENGE_MS = GRPC_PAUSED_MS / 4, /* a running client answers a ping within this time */
+    GRPC_RESUME_MS = GRPC_PAUSED_MS / 2, /* for clients to make progress after a general pause */
 };
 
 /* Reassembles a request message that arrived in fragments. */
@@ -116,9 +118,9 @@ struct grpc_server {
     struct list waiting_lanes;      /* struct http2_lane with waiting calls, in round-robin order */
     struct timer memory_timer;      /* set while any request or response waits */
     struct grpc_call *oversized;    /* the waiting call that large responses yield to, or NULL */
-    /* A queue counts as moving for a while after it has been granted memory. */
-    uint64_t responses_move_until_ms;
-    uint64_t reservations_move_until_ms;
+    /* Until then, paused clients are not taken to hold up those that wait. */
+    uint64_t readers_spared_until_ms;
+    uint64_t uploads_spared_until_ms;
     uint64_t streams_yield_until_ms; /* a paused stream was evicted shortly before */
     uint64_t deadlines_end_us; /* end of this turn's slice for expiring calls; 0: not started */
 
@@ -164,6 +166,9 @@ void grpc_server_grant_memory(struct grpc_server *server);
 /* Ends the streams of paused clients periodically, for as long as others wait for memory. */
 void grpc_server_begin_checks(struct grpc_server *server);
 void grpc_server_on_memory_time(void *owner);
+
+/* Pings an HTTP/2 client unless a ping is outstanding, and returns whether that one is overdue. */
+bool grpc_session_is_silent(struct http2 *session);
 
 /* Charges the connection to the principal that the credentials identify. */
 enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,

@@ -206,7 +206,7 @@ static bool grant(struct grpc_call *call, struct list *granted)
     }
     dequeue(call);
     if (bytes > HTTP2_SMALL_BYTES)
-        call->server->responses_move_until_ms =
+        call->server->readers_spared_until_ms =
             io_now_ms(call->server->options.io) + GRPC_PAUSED_MS;
     /* The response is built again, and may have grown a little. */
     uint64_t available = budget_available(grpc_account_of(call), BUDGET_RESPONSE_BYTES);
@@ -257,12 +257,32 @@ static uint64_t shortfall(struct grpc_server *server)
     return missing_max + wanted;
 }
 
-/* Returns how long a client may pause. An overloaded client neglects some of its connections for
- * seconds, which holds nobody up while the queue is moving. */
-static uint64_t patience_ms(const struct grpc_server *server)
+bool grpc_session_is_silent(struct http2 *session)
 {
-    bool is_moving = io_now_ms(server->options.io) < server->responses_move_until_ms;
-    return is_moving ? PATIENT_MS : GRPC_PAUSED_MS;
+    if (!session->ng || session->conn->state != CONN_OPEN)
+        return false;
+    http2_challenge(session);
+    return conn_now_ms(session->conn) - session->challenge_ms >= GRPC_CHALLENGE_MS;
+}
+
+static bool waiters_are_silent(struct grpc_server *server)
+{
+    const struct list *lanes = &server->waiting_lanes;
+    bool are_silent = true;
+    for (struct list *at = lanes->next; at != lanes; at = at->next)
+        are_silent &= grpc_session_is_silent(first_of(at)->stream.session);
+    return are_silent && !list_is_empty(lanes);
+}
+
+/* Returns how long a client may pause. It holds nobody up while the queue is moving, nor if all who
+ * wait have stopped too, as when they are the connections of one overloaded process. */
+static uint64_t patience_ms(struct grpc_server *server)
+{
+    uint64_t now_ms = io_now_ms(server->options.io);
+    uint64_t *until_ms = &server->readers_spared_until_ms;
+    if (now_ms + GRPC_PAUSED_MS - GRPC_CHALLENGE_MS >= *until_ms && waiters_are_silent(server))
+        *until_ms = max_u64(*until_ms, now_ms + GRPC_RESUME_MS);
+    return now_ms < *until_ms ? PATIENT_MS : GRPC_PAUSED_MS;
 }
 
 static void streams_yield(struct grpc_server *server)
@@ -363,8 +383,11 @@ void grpc_server_on_memory_time(void *owner)
     /* If this member has paused, all its clients seem to have. */
     bool is_late = io_now_ms(io) > server->memory_timer.deadline_ms + CHECK_MS;
     io_timer_set(io, &server->memory_timer, io_now_ms(io) + CHECK_MS);
-    if (is_late)
+    if (is_late) {
+        server->readers_spared_until_ms = server->uploads_spared_until_ms =
+            io_now_ms(io) + GRPC_RESUME_MS;
         return;
+    }
     if (!list_is_empty(&server->reservations))
         grpc_server_reclaim_reservations(server);
     uint64_t wanted = shortfall(server);

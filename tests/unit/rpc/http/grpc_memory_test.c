@@ -34,6 +34,7 @@ struct client {
     uint32_t window_bytes; /* the server's initial window */
     uint64_t credit_bytes; /* all that the server has added to the connection's window */
     bool has_ping;
+    bool has_stopped; /* it answers no ping */
     size_t count;
     struct reply replies[CALLS_MAX];
 };
@@ -119,14 +120,23 @@ static void frames_read(struct client *c)
     s->out_size = 0;
 }
 
+static void ping_answer(struct client *c)
+{
+    static const uint8_t ack[17] = { 0, 0, 8, NGHTTP2_PING, NGHTTP2_FLAG_ACK };
+    if (c->has_ping && !c->has_stopped)
+        c->has_ping = !fake_net_deliver(&net, c->fd, slice_of(ack, sizeof ack));
+}
+
 static void turns(int count)
 {
     for (int i = 0; i < count && server; i++) {
         cr_assert_leq(grpc_server_usage(server).response_bytes, LIMIT_BYTES);
         grpc_server_flush(server);
         fake_net_turn(&net);
-        for (size_t k = 0; k < client_count; k++)
+        for (size_t k = 0; k < client_count; k++) {
             frames_read(&clients[k]);
+            ping_answer(&clients[k]);
+        }
     }
 }
 
@@ -242,6 +252,12 @@ static void crowd_open(enum kind kind)
             call(c, kind, LARGE_BYTES);
     }
     cr_assert_gt(counters->responses_delayed, 0);
+}
+
+static void clients_stop(bool has_stopped)
+{
+    for (size_t i = 0; i < client_count; i++)
+        clients[i].has_stopped = has_stopped;
 }
 
 static void setup(void)
@@ -386,7 +402,10 @@ Test(grpc_memory, a_stream_yields_while_its_socket_is_full)
     call(c, READ, 2 * LARGE_BYTES);
     net.holds_sends = true;
     window_set(stuck, WIDE);
-    advance(GRPC_PAUSED_MS + 500);
+    for (uint64_t ms = 0; ms < GRPC_PAUSED_MS + 500; ms += 250) {
+        c->has_ping = true; /* the network holds the sends to this client too */
+        advance(250);
+    }
     cr_assert_eq(counters->responses_evicted, 1);
     net.holds_sends = false;
     turns(100);
@@ -439,6 +458,28 @@ Test(grpc_memory, a_straggler_has_more_time_while_the_queue_moves)
     }
     advance(500);
     cr_assert_eq(straggler->reset_code, NGHTTP2_REFUSED_STREAM);
+}
+
+Test(grpc_memory, no_read_is_ended_for_clients_that_have_stopped_too)
+{
+    crowd_open(READ);
+    clients_stop(true);
+    advance(2 * GRPC_PAUSED_MS);
+    clients_stop(false);
+    advance(GRPC_RESUME_MS / 2);
+    cr_assert_eq(counters->responses_evicted, 0);
+    advance(GRPC_RESUME_MS);
+    cr_assert_gt(counters->responses_evicted, 0);
+}
+
+Test(grpc_memory, clients_have_time_to_resume_after_the_member_has_paused)
+{
+    crowd_open(READ);
+    fake_net_advance(&net, 2 * GRPC_PAUSED_MS);
+    advance(GRPC_RESUME_MS / 2);
+    cr_assert_eq(counters->responses_evicted, 0);
+    advance(GRPC_RESUME_MS);
+    cr_assert_gt(counters->responses_evicted, 0);
 }
 
 /* REFUSED_STREAM would make the client repeat the write. */
@@ -587,19 +628,27 @@ Test(grpc_memory, a_slow_upload_keeps_its_memory)
 
 Test(grpc_memory, a_request_does_not_wait_for_each_paused_upload_in_turn)
 {
-    static const uint8_t payload[8];
     holder_open();
     for (size_t i = 0; i < CROWD; i++)
         upload_begin(client_open(), UPLOAD_BYTES);
+    clients_stop(true);
     struct client *c = client_open();
     size_t id = upload_begin(c, UPLOAD_BYTES);
-    for (uint64_t ms = 0; ms < GRPC_PAUSED_MS + 300; ms += 50) {
-        advance(50);
-        if (c->has_ping)
-            frame_send(c, NGHTTP2_PING, NGHTTP2_FLAG_ACK, 0, slice_of(payload, sizeof payload));
-        c->has_ping = false;
-    }
+    advance(GRPC_PAUSED_MS + 300);
     cr_assert(upload_end(c, id, UPLOAD_BYTES));
+    cr_assert_eq(counters->calls_stalled, 1);
+}
+
+Test(grpc_memory, no_upload_is_ended_for_clients_that_have_stopped_too)
+{
+    holder_open();
+    upload_begin(client_open(), UPLOAD_BYTES);
+    clients_stop(true);
+    advance(2 * GRPC_PAUSED_MS);
+    clients_stop(false);
+    advance(GRPC_RESUME_MS / 2);
+    cr_assert_eq(counters->calls_stalled, 0);
+    advance(GRPC_RESUME_MS);
     cr_assert_eq(counters->calls_stalled, 1);
 }
 

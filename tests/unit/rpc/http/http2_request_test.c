@@ -337,6 +337,7 @@ static void paused_response_check(uint32_t window_bytes, bool holds_sends)
     frame_send(NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, 1, slice_of("\0\0\0\0\0", 5));
     for (int ms = 0; ms < GRPC_PAUSED_MS; ms += 250) {
         cr_assert_eq(call_count, 0);
+        frame_send(NGHTTP2_PING, NGHTTP2_FLAG_ACK, 0, slice_of_text("it waits"));
         advance(250);
     }
     cr_assert_eq(call_count, 1);
