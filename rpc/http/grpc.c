@@ -117,6 +117,11 @@ size_t grpc_call_waiting_bytes(const struct grpc_call *call)
     return http2_stream_waiting_bytes(&call->stream);
 }
 
+void grpc_call_allow_overdraft(struct grpc_call *call)
+{
+    call->may_overdraw = true;
+}
+
 void grpc_call_set_repeatable(struct grpc_call *call)
 {
     call->is_repeatable = true;

@@ -219,6 +219,10 @@ void grpc_server_close(struct grpc_server *s, uint32_t grace_ms, void (*fn)(void
  * and charged to the caller as it grows (request_bytes_max), so any allocation can fail. */
 struct arena *grpc_call_arena(struct grpc_call *call);
 
+/* From now on, the arena is charged even beyond the caller's share. For a request that has taken
+ * effect and must not fail any more; the handler bounds what it allocates. */
+void grpc_call_allow_overdraft(struct grpc_call *call);
+
 /* Returns whether an allocation failed because the caller's request_bytes_max share ran out. */
 bool grpc_call_is_over_budget(const struct grpc_call *call);
 

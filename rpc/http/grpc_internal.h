@@ -19,7 +19,7 @@ enum {
     /* less does not count as progress, unless it completes a message */
     GRPC_PROGRESS_BYTES = 8 * 1024,
     GRPC_CHALLENGE_MS = GRPC_PAUSED_MS / 4, /* a running client answers a ping within this time */
-    GRPC_RESUME_MS = GRPC_PAUSED_MS / 2, /* for clients to make progress after a general pause */
+    GRPC_RESUME_MS = GRPC_PAUSED_MS / 2,    /* for clients to make progress after a general pause */
 };
 
 /* Reassembles a request message that arrived in fragments. */
@@ -46,6 +46,7 @@ struct grpc_call {
     struct arena arena;
     struct arena_meter meter; /* charges the arena once the headers have ended */
     bool is_over_budget;      /* the meter has denied an allocation */
+    bool may_overdraw;        /* it denies none */
     struct grpc_metadata metadata;
 
     uint64_t began_us;

@@ -110,6 +110,8 @@ static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
 {
     struct grpc_call *call = LIST_ENTRY(meter, struct grpc_call, meter);
     uint64_t bytes = arena_charge(call, total_bytes);
+    if (call->may_overdraw && bytes > call->in.charged_bytes)
+        budget_adjust(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.charged_bytes, bytes);
     if (bytes <= call->in.charged_bytes ||
         budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.charged_bytes, bytes))
         return true;

@@ -37,13 +37,19 @@ Etcdserverpb__RangeResponse *deferred_range(struct arena *arena, int64_t revisio
 /* Without `items`, this only counts the operations. */
 struct stripping {
     struct deferred_ops list;
+    struct deferred_ops earlier; /* those that apply has deferred, and that are still ahead */
     uint32_t changes;
 };
 
 /* Returns whether the operation's results are to be removed. */
 static bool strip_next(struct stripping *s, bool has_results, uint32_t changes)
 {
-    bool strips = has_results && s->list.items;
+    bool was_deferred = s->earlier.count > 0 && s->earlier.items->op == s->list.op_count;
+    if (was_deferred) {
+        s->earlier.items++;
+        s->earlier.count--;
+    }
+    bool strips = (has_results || was_deferred) && s->list.items;
     if (strips)
         s->list.items[s->list.count++] = (struct deferred_op){ s->list.op_count, s->changes };
     s->list.op_count++;
@@ -75,16 +81,16 @@ static void strip(struct stripping *s, ProtobufCMessage *response)
     }
 }
 
-bool deferred_strip(ProtobufCMessage *response, struct arena *arena, struct deferred_ops *ret_list)
+bool deferred_strip(ProtobufCMessage *response, struct arena *arena, struct deferred_ops *list)
 {
     struct stripping s = { 0 };
     strip(&s, response);
     struct deferred_op *items = arena_alloc(arena, (s.list.op_count + 1) * sizeof *items);
     if (!items)
         return false;
-    s = (struct stripping){ .list.items = items };
+    s = (struct stripping){ .list.items = items, .earlier = *list };
     strip(&s, response);
-    *ret_list = s.list;
+    *list = s.list;
     return true;
 }
 

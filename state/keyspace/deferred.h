@@ -39,9 +39,9 @@ bool deferred_move(struct deferred_ops *list, struct arena *to) MUST_USE;
 /* Returns a placeholder response for a deferred range, or NULL if the arena is full. */
 Etcdserverpb__RangeResponse *deferred_range(struct arena *arena, int64_t revision);
 
-/* Removes all keys and values from a complete Put, DeleteRange or Txn response, and lists their
- * operations. Returns false, changing nothing, if the arena is full. */
-bool deferred_strip(ProtobufCMessage *response, struct arena *arena, struct deferred_ops *ret_list)
+/* Removes all keys and values from a Put, DeleteRange or Txn response, and adds their operations to
+ * its list. Returns false, changing nothing, if the arena is full. */
+bool deferred_strip(ProtobufCMessage *response, struct arena *arena, struct deferred_ops *list)
     MUST_USE;
 
 /* Reads the deferred results into such a response. Returns RANGE_REFUSED if the

@@ -11,6 +11,7 @@ import os
 import random
 import shutil
 import socket
+import struct
 import time
 
 import grpc
@@ -18,7 +19,7 @@ import pytest
 
 from harness import etcdrpc as pb
 from harness.cluster import WAIT_S, Cluster, Etcd, NewEtcd, Node, etcdctl, leader_of, status, wait_until
-from harness.http2 import AttackScenario, fields
+from harness.http2 import DATA, AttackScenario, fields, frame
 from harness.locks import LOCK, lock_request
 from harness.metrics import MB, anon_bytes, metric, skip_if_sanitized
 from harness.rpc import SMALL_WINDOW, Delete, Put, Range, prefix_end, txn
@@ -308,3 +309,33 @@ def test_a_paused_json_client_yields_its_memory():
             assert paused.recv(12) == b"HTTP/1.1 200"
             assert kv.Range(Range(key=b"a0"), **CALL).count == 1
         assert metric(node, "holdfast_responses_evicted_total") == 1
+
+
+def test_an_applied_write_is_answered_although_its_connection_has_no_memory_left():
+    """A long range in a write is read afterwards, and the rest of the response has to be kept meanwhile."""
+    def announce(connection, count, size):
+        for _ in range(count):
+            headers = connection.frames(fields("KV/Put"))
+            connection.send(headers + frame(DATA, struct.pack(">BI", 0, size), 0, connection.stream))
+
+    def served():
+        return metric(node, 'grpc_server_handled_total{grpc_code="OK",grpc_method="Txn"[^}]*}')
+
+    def refused():
+        return metric(node, "holdfast_calls_refused_total")
+
+    with Cluster(1, ["--sizing-memory-bytes", str(512 * MB)]) as cluster, \
+            AttackScenario(node := cluster.start().nodes[0]) as connections, \
+            grpc.insecure_channel(node.endpoint) as channel:
+        for first in range(0, LISTED_KEYS, 100):
+            pb.KVStub(channel).Txn(txn(success=[Put(key=b"config/%d" % (first + i)) for i in range(100)]), **CALL)
+        pb.KVStub(channel).Put(Put(key=b"medium", value=bytes(20_000)), **CALL)
+        heavy = connections.attacker()
+        announce(heavy, 20, 200_000)
+        for _ in range(40):
+            announce(connections.attacker(), 2, 50_000)
+        before = served()
+        heavy.rpc(1, "KV/Txn", txn(success=[Put(key=b"k"), Range(key=b"medium"),
+                                            Range(**LISTED, sort_order=Range.DESCEND, limit=1)]))
+        wait_until(lambda: served() + refused() > before, "the call is unanswered")
+        assert refused() == 0

@@ -91,7 +91,7 @@ def test_a_response_can_exceed_the_request_limit(client, prefix):
 
 @pytest.mark.parametrize("members", [1, 3])
 def test_previous_values_that_outgrow_the_memory_of_a_call(members, prefix):
-    """While the rest is read, the part of the response that apply has built is charged as request memory."""
+    """Apply copies only some of them, so all are read afterwards."""
     keys = [prefix + b"%02d" % i for i in range(20)]
     values = [key.ljust(MIB) for key in keys]
     with Cluster(members, [REQUEST_MEMORY]) as cluster, Client(cluster.start().nodes[-1].endpoint) as client:

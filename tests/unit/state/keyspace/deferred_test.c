@@ -146,6 +146,7 @@ Test(deferred, a_long_range_sees_only_the_earlier_writes_of_its_transaction)
     make_then(a, txn, make_op_delete(a, key_of(1), NULL));
     struct slice packed;
     struct command_reply reply = apply(&rig, txn, a);
+    cr_assert(deferred_strip(&reply.txn->base, a, &reply.deferred), "it keeps what is deferred");
     cr_assert_eq(reply.deferred.op_count, 3);
     cr_assert_eq(reply.deferred.count, 1);
     cr_assert_eq(reply.deferred.items[0].op, 1);
