@@ -3,6 +3,9 @@
 #include "base/assert.h"
 #include "base/number.h"
 
+/* A steady lag of up to this many times patience_ms leaves a request time to be served. */
+constexpr uint64_t STEADY_FACTOR = 5;
+
 static bool is_silent(const struct lag *lag, uint64_t now_ms)
 {
     return lag->heard_ms == 0 || now_ms - lag->heard_ms >= LAG_SILENCE_FACTOR * lag->patience_ms;
@@ -20,7 +23,17 @@ static bool is_slow(const struct lag *lag, uint64_t applied_index)
     ASSERT(lag->patience_ms > 0);
     uint64_t done = applied_index - min_u64(lag->start_index, applied_index);
     uint64_t left = lag->target_index - min_u64(applied_index, lag->target_index);
-    return lag->spent_ms >= lag->patience_ms && left >= done * lag->patience_ms / lag->spent_ms;
+    return lag->spent_ms >= (lag->is_steady ? STEADY_FACTOR : 1) * lag->patience_ms &&
+           left >= done * lag->patience_ms / lag->spent_ms;
+}
+
+/* Call when the target has been reached. The next one must be at least half as far away. */
+static bool is_steady(const struct lag *lag, uint64_t applied_index)
+{
+    uint64_t done = applied_index - min_u64(lag->start_index, applied_index);
+    uint64_t left = lag->leader_applied - min_u64(applied_index, lag->leader_applied);
+    return lag->spent_ms >= lag->patience_ms && lag->spent_ms < STEADY_FACTOR * lag->patience_ms &&
+           left >= done / 2;
 }
 
 void lag_on_heartbeat(struct lag *lag, struct lag_leader leader, struct lag_follower own)
@@ -41,8 +54,9 @@ void lag_on_heartbeat(struct lag *lag, struct lag_leader leader, struct lag_foll
     lag->leader_applied = leader.applied_index;
     lag->target_index = min_u64(lag->target_index, leader.applied_index);
     if (own.applied_index >= lag->target_index) {
+        lag->is_steady = own.is_usable && is_steady(lag, own.applied_index);
         if (own.is_usable) {
-            lag->was_behind = lag->was_behind && lag->spent_ms >= lag->patience_ms;
+            lag->was_behind &= lag->spent_ms >= lag->patience_ms && !lag->is_steady;
             lag->spent_ms = 0;
         }
         lag->start_index = own.applied_index;

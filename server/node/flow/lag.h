@@ -9,6 +9,9 @@
  * newest index, or a later target in time. Only time between heartbeats counts, so a pause or a
  * partition does not.
  *
+ * A follower with a slow disk may keep pace at a distance of some seconds. It will never do better,
+ * so it has more time for as long as that lasts.
+ *
  * Pure. A value type, initially zeroed except for patience_ms.
  * Thread:   the event loop. */
 #ifndef SERVER_NODE_FLOW_LAG_H
@@ -23,6 +26,7 @@ constexpr uint64_t LAG_SILENCE_FACTOR = 5;
 struct lag {
     uint64_t patience_ms;
     bool was_behind; /* at the last heartbeat */
+    bool is_steady;  /* it kept pace on the way to its last target */
     uint64_t term;
     uint64_t serving_index;  /* the leader of that term serves once it has applied this */
     uint64_t leader_applied; /* as of heard_ms */

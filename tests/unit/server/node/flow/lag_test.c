@@ -37,6 +37,15 @@ Test(lag, a_long_catch_up_is_behind_without_a_break_until_its_last_second)
     cr_assert_eq(run(100, 100, 300), 0);
 }
 
+Test(lag, a_steady_lag_is_waited_for_unless_requests_would_time_out)
+{
+    own.applied_index = leader.applied_index - 250;
+    cr_assert_gt(run(30, 10, 10), 0);
+    cr_assert_eq(run(200, 10, 10), 0);
+    run(60, 10, 0);
+    cr_assert_eq(run(200, 10, 10), 200);
+}
+
 Test(lag, ends_without_a_heartbeat_once_the_follower_has_caught_up)
 {
     cr_assert_gt(run(20, 0, 0), 0);
