@@ -23,8 +23,9 @@ static bool is_slow(const struct lag *lag, uint64_t applied_index)
     ASSERT(lag->patience_ms > 0);
     uint64_t done = applied_index - min_u64(lag->start_index, applied_index);
     uint64_t left = lag->target_index - min_u64(applied_index, lag->target_index);
-    return lag->spent_ms >= (lag->is_steady ? STEADY_FACTOR : 1) * lag->patience_ms &&
-           left >= done * lag->patience_ms / lag->spent_ms;
+    if (lag->is_steady && lag->spent_ms < STEADY_FACTOR * lag->patience_ms)
+        return false;
+    return lag->spent_ms >= lag->patience_ms && left >= done * lag->patience_ms / lag->spent_ms;
 }
 
 /* Call when the target has been reached. The next one must be at least half as far away. */
