@@ -34,7 +34,7 @@ def test_a_lost_quorum_is_reported_without_a_login(new_site, page):
         node.kill()
     page.open(site.console())
     page.shows("h1", NO_QUORUM)
-    page.contains("main", "Restart the members that are down")
+    page.contains("main", "Start the members that are down")
     assert not re.search(r"\bn[123]\b|127\.0\.0\.1", page.text("body"))
     site.nodes[1].start().wait_ready()
     page.wait_for("!document.querySelector('h1')")
