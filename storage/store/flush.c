@@ -168,10 +168,9 @@ static void pace_begin(struct store *s, const struct memtable *memtable)
 {
     uint64_t changes = memtable != NULL ? memtable_count(memtable) : 0;
     uint64_t deltas = memtable != NULL ? memtable_delta_count(memtable) : 0;
-    store_pace_begin(&s->pace,
-                     changes * (STORE_PACE_KEY + STORE_PACE_REV) + deltas * STORE_PACE_COUNT +
-                         row_count(memtable) * STORE_PACE_KEY,
-                     changes * STORE_PACE_KEY);
+    store_pace_begin(&s->pace, changes * (STORE_PACE_KEY + STORE_PACE_REV) +
+                                   deltas * STORE_PACE_COUNT +
+                                   row_count(memtable) * STORE_PACE_KEY);
 }
 
 static void flush_run(struct io_job *job)

@@ -7,12 +7,11 @@ enum {
     FILL_TARGET = 800, /* permille of memory that may fill during a flush; the rest is headroom */
 };
 
-void store_pace_begin(struct store_pace *p, uint64_t row_work, uint64_t key_work)
+void store_pace_begin(struct store_pace *p, uint64_t row_work)
 {
     p->work = 0;
     p->pause_at = PAUSE_WORK;
-    p->writes = p->key_writes = 0;
-    p->key_total = key_work;
+    p->writes = 0;
     p->row_total = row_work;
     p->total = row_work == 0 ? 0 : row_work + p->prev_writes * STORE_PACE_WRITE;
     if (row_work == 0)
@@ -21,11 +20,8 @@ void store_pace_begin(struct store_pace *p, uint64_t row_work, uint64_t key_work
 
 void store_pace_end(struct store_pace *p)
 {
-    if (p->total > 0) {
+    if (p->total > 0)
         p->prev_writes = p->writes;
-        p->key_share = (p->key_total + p->key_writes * STORE_PACE_WRITE) * PERMILLE /
-                       (p->row_total + p->writes * STORE_PACE_WRITE);
-    }
     p->total = 0;
 }
 
@@ -36,20 +32,10 @@ static uint64_t work_done(const struct store_pace *p)
     return p->work < p->total ? p->work : p->total;
 }
 
-static uint64_t row_work_done(const struct store_pace *p)
-{
-    return p->work - p->writes * STORE_PACE_WRITE;
-}
-
 static uint64_t progress(const struct store_pace *p)
 {
-    uint64_t done = row_work_done(p);
-    uint64_t share = p->key_share != 0 ? p->key_share : p->key_total * PERMILLE / p->row_total;
-    if (done >= p->row_total)
-        return PERMILLE;
-    if (done < p->key_total)
-        return share * done / p->key_total;
-    return share + (PERMILLE - share) * (done - p->key_total) / (p->row_total - p->key_total);
+    uint64_t row_work = p->work - p->writes * STORE_PACE_WRITE;
+    return row_work < p->row_total ? row_work * PERMILLE / p->row_total : PERMILLE;
 }
 
 void store_pace_work(struct store_pace *p, struct io *io, uint32_t work)
@@ -72,7 +58,6 @@ void store_pace_work(struct store_pace *p, struct io *io, uint32_t work)
 
 void store_pace_write(struct store_pace *p, struct io *io)
 {
-    p->key_writes += row_work_done(p) < p->key_total;
     p->writes++;
     atomic_fetch_add_explicit(&p->activity, 1, memory_order_relaxed);
     store_pace_work(p, io, STORE_PACE_WRITE);

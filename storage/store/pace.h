@@ -10,8 +10,7 @@
  * about a quarter microsecond of CPU time. The number of disk writes is not known in advance,
  * and is assumed to be the same as in the previous flush. That guess can be far off, so the
  * progress that is reported to the loop counts only the rows. Their writes follow closely, because
- * transactions are small. The key tree's rows come first, and in a large store they cause most of
- * the writes, so they get the share of the progress that they had of the previous flush's work.
+ * transactions are small.
  *
  * Thread: the loop sets `pressure` and reads `done` and `activity`; the job calls all functions. */
 #ifndef STORAGE_STORE_PACE_H
@@ -36,9 +35,6 @@ struct store_pace {
     _Atomic uint32_t done;     /* permille; 0 before the flush starts */
     _Atomic uint32_t activity; /* changes with each disk write */
     uint64_t row_total;        /* work other than disk writes */
-    uint64_t key_total;        /* the part of that for the key tree */
-    uint64_t key_writes;       /* the disk writes during that part */
-    uint64_t key_share;        /* its permille of the previous flush; 0: unknown */
     uint64_t work;             /* done so far */
     uint64_t total;            /* expected total work; 0: never pause */
     uint64_t pause_at;         /* pause when `work` reaches this */
@@ -47,9 +43,8 @@ struct store_pace {
     uint64_t paused_us;        /* total for all flushes */
 };
 
-/* row_work is all work except disk writes, and includes key_work. If it is 0, the flush never
- * pauses. */
-void store_pace_begin(struct store_pace *p, uint64_t row_work, uint64_t key_work);
+/* row_work is all work except disk writes. If it is 0, the flush never pauses. */
+void store_pace_begin(struct store_pace *p, uint64_t row_work);
 void store_pace_end(struct store_pace *p);
 
 /* Call after each row with the work that it took. */

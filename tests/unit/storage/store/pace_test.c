@@ -50,7 +50,7 @@ static void pressure_set(struct store_pace *p, uint32_t permille)
 Test(store_pace, throttled_flush_pauses_regularly)
 {
     struct store_pace p = { 0 };
-    store_pace_begin(&p, 2000 * ROW, 0);
+    store_pace_begin(&p, 2000 * ROW);
     cr_assert_eq(pauses_of(&p, 2000), 1000);
 }
 
@@ -58,14 +58,14 @@ Test(store_pace, urgent_flush_never_pauses)
 {
     struct store_pace p = { 0 };
     pressure_set(&p, STORE_PACE_URGENT);
-    store_pace_begin(&p, 2000 * ROW, 0);
+    store_pace_begin(&p, 2000 * ROW);
     cr_assert_eq(pauses_of(&p, 2000), 0);
 }
 
 Test(store_pace, pauses_only_while_ahead_of_pressure)
 {
     struct store_pace p = { 0 };
-    store_pace_begin(&p, 200 * ROW, 0);
+    store_pace_begin(&p, 200 * ROW);
     pressure_set(&p, 400);
     cr_assert_eq(pauses_of(&p, 100), 0, "no pause until progress catches up with demand");
     cr_assert_eq(pauses_of(&p, 20), 10);
@@ -80,7 +80,7 @@ Test(store_pace, work_outside_a_flush_never_pauses)
     struct store_pace p = { 0 };
     cr_assert_eq(pauses_of(&p, 1000), 0);
     cr_assert_eq(pauses_of_steps(&p, 10), 0, "write steps of a snapshot");
-    store_pace_begin(&p, 1000 * ROW, 0);
+    store_pace_begin(&p, 1000 * ROW);
     cr_assert_gt(pauses_of(&p, 500), 0);
     cr_assert_eq(pauses_of_steps(&p, 10), 10);
     store_pace_end(&p);
@@ -92,13 +92,13 @@ Test(store_pace, expects_as_many_steps_as_the_previous_flush)
 {
     enum { ROWS = 80, STEPS = 10 }; /* half of the work each */
     struct store_pace p = { .pressure = STORE_PACE_URGENT };
-    store_pace_begin(&p, (uint64_t)ROWS * ROW, 0);
+    store_pace_begin(&p, (uint64_t)ROWS * ROW);
     cr_assert_eq(pauses_of(&p, ROWS), 0);
     cr_assert_eq(pauses_of_steps(&p, STEPS), 0,
                  "an urgent flush never pauses, even past its estimate");
     cr_assert_eq(atomic_load(&p.done), 1000, "more was done than expected");
     store_pace_end(&p);
-    store_pace_begin(&p, (uint64_t)ROWS * ROW, 0);
+    store_pace_begin(&p, (uint64_t)ROWS * ROW);
     pauses_of(&p, ROWS);
     cr_assert_eq(atomic_load(&p.done), 1000, "the loop is told only of the rows");
     pressure_set(&p, 480);
@@ -112,29 +112,13 @@ Test(store_pace, expects_as_many_steps_as_the_previous_flush)
 Test(store_pace, reports_its_progress)
 {
     struct store_pace p = { .pressure = STORE_PACE_URGENT };
-    store_pace_begin(&p, 20 * ROW, 0);
+    store_pace_begin(&p, 20 * ROW);
     pauses_of(&p, 5);
     cr_assert_eq(atomic_load(&p.done), 200, "as of the fourth row");
     pauses_of(&p, 15);
     cr_assert_eq(atomic_load(&p.done), 1000);
     store_pace_end(&p);
     atomic_store(&p.done, 0);
-    store_pace_begin(&p, 0, 0);
+    store_pace_begin(&p, 0);
     cr_assert_eq(atomic_load(&p.done), 1000, "there are no rows to wait for");
-}
-
-Test(store_pace, the_key_tree_gets_the_share_that_it_had_in_the_previous_flush)
-{
-    struct store_pace p = { .pressure = STORE_PACE_URGENT };
-    store_pace_begin(&p, 16 * ROW, 8 * ROW);
-    pauses_of(&p, 4);
-    cr_assert_eq(atomic_load(&p.done), 250);
-    pauses_of_steps(&p, 8);
-    pauses_of(&p, 12);
-    store_pace_end(&p);
-    store_pace_begin(&p, 16 * ROW, 8 * ROW);
-    pauses_of(&p, 4);
-    cr_assert_eq(atomic_load(&p.done), 450);
-    pauses_of(&p, 8);
-    cr_assert_eq(atomic_load(&p.done), 950);
 }
