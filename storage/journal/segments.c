@@ -7,7 +7,7 @@
 
 enum {
     ZERO_BYTES = 256 << 10,
-    /* Pause after each write while the loop is running, because clients are waiting for other
+    /* Pause after each write once the journal is in use, because clients are waiting for other
      * writes to the same disk. */
     PAUSE_US = 1000,
 };
@@ -165,7 +165,7 @@ static bool prealloc_begin(struct journal *j)
         .params = journal_new_segment(j, s->id),
         .segment = s,
     };
-    m->params.is_throttled = true;
+    m->params.is_throttled = j->write_count > 0;
     list_init(&m->job.link);
     io_offload(j->io, &m->job);
     return true;
