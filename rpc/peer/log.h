@@ -36,7 +36,7 @@ struct peer_log_response {
     bool is_caught_up;       /* the member serves clients, has a leader and has no more entries */
     struct slice segment;    /* the next entries; empty: none */
     struct block *block;     /* on receipt, holds the segment and may be referenced */
-    struct slice history;    /* history ID (changes at each restore or failover); empty: unknown */
+    struct slice history;    /* history ID (state/machine/lineage.h); empty: unknown */
     struct raft_pos applied; /* the member's applied position in that history */
     uint64_t auth_epoch;     /* the member's auth epoch at that position */
 };

@@ -8,9 +8,12 @@
  *   index:    groups of up to 16 entries (8 each), each group followed by a check (4)
  *   entry:    the piece's code (46 bits), above its end among the pieces (18 bits)
  *   code:     (revision - base) << sub bits | sub-revision
- *   summary:  count (4) | base (8) | the last code (8) | the first piece's offset in its record (4)
- * | the size of the unfinished record, or 0 (4) | sub bits (1) | a bit for each live piece Numbers
- * are little-endian.
+ *   summary:  count (4) | base (8) | the last code (8) |
+ *             the first piece's offset in its record (4) |
+ *             the size of the unfinished record, or 0 (4) | sub bits (1) |
+ *             a bit for each live piece
+ *
+ * Numbers are little-endian.
  *
  * Internal to storage/. Thread: any. Errors: STORE_E_CORRUPT. */
 #ifndef STORAGE_TREE_REV_BLOCK_H
