@@ -113,7 +113,7 @@ SUSTAINED = (
     Sustained("sustained-small", "put-random", 16, 16, seconds=60, compact_every_s=5, has_cloud_disk=False),
     Sustained("reboot", "", 1, 1, value_bytes=2000, method="reboot"),
     Sustained("sustained-large", "put-random", 16, 16, keys=2 * MILLION, seconds=480, compact_every_s=30),
-    # As long as a compaction may be deferred. The last compaction would dominate a much shorter run.
+    # The last compaction would dominate a much shorter run.
     Sustained("written", "put-random", 16, 256, keys=2 * MILLION, more=("--rate", 1000), method="written",
               seconds=900, compact_every_s=30),
     Sustained("sustained-kubernetes", "kubernetes", 223, 1, keys=50_000, seconds=180, compact_every_s=10,
@@ -267,11 +267,9 @@ HEADLINES = (
     write_rate("puts on three members, local disk", "deployed-put"),
     write_rate("– from etcd's `benchmark`", "benchmark-put"),
     rate("linearizable gets on three members", "deployed-get"),
-    rate("– from etcd's `benchmark`", "benchmark-get"),
-    write_rate("puts on 30 MB of live data, local disk", "sustained-small"), row_of("sustained-small", "size_mb"),
-    *(row_of("sustained-kubernetes", metric) for metric in (None, "gap_ms", "size_mb")),
-    *(row_of("sustained-large", metric) for metric in (None, "gap_ms", "anonymous_mb", "written_per_byte")),
-    row_of("written"), row_of("reboot"), row_of("join"), row_of("delete"), row_of("delete", "compact_s"),
+    row_of("sustained-kubernetes"),
+    *(row_of("sustained-large", metric) for metric in (None, "gap_ms", "anonymous_mb")),
+    row_of("reboot"), row_of("join"),
     row_of(FAILOVER),
 )
 
