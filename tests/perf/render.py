@@ -95,9 +95,11 @@ def errors_text(results):
 
 
 def versions_text(about):
-    versions = [about["versions"][s] for s in (HOLDFAST, ETCD) if s in about["versions"]]
-    tree = f" (Holdfast at {about['commit']})" if about["commit"] else ""
-    return f"{' vs. '.join(versions)}{tree}, {about['settings']['date']}"
+    """Prefers the commit, because a build between two releases reports the earlier one's version."""
+    versions = dict(about["versions"])
+    if about["commit"] and HOLDFAST in versions:
+        versions[HOLDFAST] = f"Holdfast at {about['commit']}"
+    return f"{' vs. '.join(versions[s] for s in (HOLDFAST, ETCD) if s in versions)}, {about['settings']['date']}"
 
 
 def machine_text(about):

@@ -66,7 +66,7 @@ def test_report_lists_measurements_and_errors():
         ("etcd", 0, "put-1", {"p50_ms": 0.9}), ("holdfast", 0, "put-1", {"p50_ms": 0.4, "errors": 2}),
         ("etcd+tls", 0, "put-1", {"p50_ms": 1.5}), ("holdfast+tls", 0, "put-1", {"p50_ms": 0.5}),
         ("holdfast", 0, "failover", {"gap_ms": 20, "errors": 7})))
-    assert "holdfastd 0.1.0 vs. etcd 3.7.1 (Holdfast at abc1234), 2026-01-02" in made
+    assert "Holdfast at abc1234 vs. etcd 3.7.1, 2026-01-02" in made
     assert ["put, one in flight: median latency", "0.900 ms", "0.400 ms", "**2.2 ×**", "1.50 ms", "0.500 ms",
             "**3.0 ×**"] in table_cells(made)
     assert ["write outage after kill -9 of the leader", "", "20.0 ms", ""] in table_cells(made)
