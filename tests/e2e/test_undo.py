@@ -351,6 +351,31 @@ def test_compacted_changes_need_the_archive(tmp_path):
         world.check(b"k/")
 
 
+def test_a_period_that_begins_too_early_is_refused_with_a_beginning_that_works(world, tmp_path):
+    words = "--prefix=k/", "--short-lived=restore", "--dry-run"
+
+    def earliest(pattern):
+        return re.search(pattern, world.error(*words, "--since=2h ago"))[1]
+
+    def earliest_time():
+        return earliest(r"only from (\S+) on")
+
+    world.fill(b"other/", 2)
+    wait_until(lambda: earliest_time() == earliest_time(), "the member has taken no sample")
+    world.fill(b"k/", 2)
+    world.write("job", {b"k/0": None})
+    assert world.undo(*words, "--since", earliest_time())["keys_pending"] == 1
+
+    [node] = world.cluster.nodes
+    node.stop()
+    world.url = f"file://{tmp_path}"
+    node.flags.append(f"--backup-repository={world.url}")
+    world.cluster.start()
+    wait_archived(world.cluster)
+    holdfastctl(node.endpoint, "del", "k/1")
+    assert world.undo(*words, "--since", earliest(r"earliest --since is (\d+)"))["keys_pending"] == 1
+
+
 def test_yes_stops_at_changes_that_an_incident_without_a_user_did_not_count(world):
     keys = world.fill(b"config/", 100)
     for i, key in enumerate(keys):

@@ -192,11 +192,16 @@ static bool period_estimate(const struct ctl *ctl, struct undo_period period,
             s->revision < scope->last_revision)
             scope->last_revision = s->revision;
     }
-    if (!has_start || !has_end)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "without --repository, times are known only for the last hour, and since "
-                        "this member started: give a later time, or a revision, such as the "
-                        "mod_revision that `get -w json` shows for a key written just before");
+    if (!has_start || !has_end) {
+        char first[TIME_SPEC_TEXT_BYTES];
+        bool has_samples = r->n_samples > 0 && r->samples[0]->revision > 0;
+        return ctl_fail(
+            ret_error, CTL_EXIT_ERROR,
+            "without --repository, this member knows times only from %s on: give a later time, or "
+            "a revision, such as the mod_revision that `get -w json` shows for a key written just "
+            "before",
+            time_spec_format(has_samples ? r->samples[0]->unix_ms + 1 : source_now_ms(), first));
+    }
     fputs("Warning: without --repository, the period may be up to 10 s longer at each end\n",
           ctl->errors);
     return true;
@@ -301,8 +306,10 @@ static bool start_find(struct source *s, struct recovery_target start, int64_t k
     const struct base *oldest = &s->catalog.bases[0];
     if (!recovery_target_follows(&start, oldest) && oldest->revision > 1 &&
         oldest->revision > known_revision)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "the archive begins only at revision %" PRId64,
-                        oldest->revision);
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the archive begins only at revision %" PRId64
+                        ", so the earliest --since is %" PRId64,
+                        oldest->revision, oldest->revision + 1);
     if (!recovery_target_follows(&start, oldest))
         start =
             (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = oldest->pos.index };

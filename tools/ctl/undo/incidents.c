@@ -163,7 +163,8 @@ void incidents_print(struct output *o, const Holdfastpb__IncidentsResponse *list
     output_line(o, "%s\n",
                 list->n_incidents > 0
                     ? "ID   STATE     BEGAN                 CHANGES"
-                    : "No incidents. To undo other changes, pass --prefix and --since.");
+                    : "No incidents. A burst of 20 or more keys is listed within about 10 s.\n"
+                      "To undo other changes, pass --prefix and --since.");
     output_list(o, "incidents");
     for (size_t i = 0; i < list->n_incidents; i++)
         incident_print(o, list->incidents[i]);
