@@ -81,8 +81,8 @@ static void check_alarms(const struct check *c)
         const char *message;
         const char *fix;
     } alarms[] = {
-        { "holdfast_alarm_moved", true, "the cluster is fenced by a failover or migration",
-          "Point clients at the new cluster (runbook: HoldfastMoved)." },
+        { "holdfast_alarm_moved", true, "the cluster is fenced",
+          "`holdfastctl alarm list` says why, and how to go on (runbook: HoldfastMoved)." },
         { "holdfast_state_differs", false, "CORRUPT: its data differs from another member's",
           "If no repair follows, choose which to keep (runbook: HoldfastStateDiffers)." },
         { "holdfast_alarm_corrupt", false, "its CORRUPT alarm is active",

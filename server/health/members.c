@@ -223,7 +223,7 @@ void health_judge_members(const struct check *c)
     if (health_is_set(h->leader, "holdfast_suspended"))
         h->outage = "the leader is waiting for the backup repository";
     if (health_is_set(h->leader, "holdfast_alarm_moved"))
-        h->outage = "it is fenced by a failover or migration";
+        h->outage = "it is fenced";
 }
 
 /* ---- findings ---- */

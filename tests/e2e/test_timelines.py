@@ -92,6 +92,7 @@ def test_a_snapshot_restore_says_what_makes_the_cluster_serve(root, tmp_path):
             assert not accepts_writes(cluster.endpoints)
         assert all("belongs to another history" in wait_fenced(node) for node in cluster.nodes)
         assert b"unfence --supersede-timeline 1" in holdfastctl(cluster.endpoints, "alarm", "list").stderr
+        assert b"`holdfastctl alarm list` says why" in holdfastctl(cluster.endpoints, "doctor", check=False).stdout
         holdfastctl(cluster.endpoints, "unfence", "--supersede-timeline=1")
         assert [value(node.wait_ready()) for node in cluster.nodes] == 3 * ["first"]
 
