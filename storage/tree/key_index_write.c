@@ -8,6 +8,9 @@ enum : uint32_t {
     /* A block is rewritten once it has a new row for this many of its bytes, which is about a 32nd
      * of its rows. In the delta, each of them may cost a leaf. */
     BYTES_PER_NEW_ROW = 1024,
+    /* Rows that trickle in may wait for this many times more, since the delta then costs few
+     * operations per second, and the rewrites most of the bytes. */
+    TRICKLE_FACTOR = 2,
     NEW_ROWS_MIN = 4,
     ROW_BYTES = 32,     /* besides the key */
     RUN_BLOCKS_MAX = 8, /* bounds both the old blocks of a rewrite and its new rows */
@@ -76,12 +79,10 @@ static struct key_row bound_of(struct slice after)
 
 /* ---- planning ---- */
 
-/* Adds the range's rows in the delta to *count, up to count_max. */
+/* Adds the range's rows in the delta to *count, which must be below count_max, up to that. */
 static enum store_err delta_count(MDB_cursor *rows, const struct block_range *range,
                                   size_t count_max, size_t *count)
 {
-    if (*count >= count_max)
-        return STORE_OK;
     struct delta_scan d = { .rows = rows, .last = range->last };
     const struct key_row after = bound_of(range->after);
     enum store_err err = delta_seek_after(&d, &after);
@@ -112,8 +113,11 @@ static enum store_err ranges_plan(MDB_cursor *blocks, MDB_cursor *delta, size_t 
             new_count += is_short(row.key);
             bytes += is_short(row.key) ? ROW_BYTES + row.key.size : 0;
         }
-        err = new_count > 0 ? delta_count(delta, &range, due_count, &new_count) : STORE_OK;
         bool is_due = new_count >= due_count;
+        if (!is_due && new_count > 0) {
+            err = delta_count(delta, &range, TRICKLE_FACTOR * due_count, &new_count);
+            is_due = new_count == TRICKLE_FACTOR * due_count;
+        }
         if (is_due || plan->range_count == 0)
             plan->count = end;
         if (err != STORE_OK || !is_due)

@@ -501,10 +501,10 @@ static void runs(uint64_t first_seed, uint64_t count)
 
 Test(key_index, matches_the_history)
 {
-    runs(0, 4);
+    runs(16, 4);
 }
 
 Test(key_index, slow_matches_the_history)
 {
-    runs(4, 40);
+    runs(20, 40);
 }
