@@ -13,6 +13,9 @@ static struct scenario_op *download_begin(struct scenario_run *s)
 {
     const Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
     scenario_host(s, 1)->snapshot_bytes_per_s = 16 << 20; /* for values that do not compress */
+    /* With the slices that a seed may draw, deleting all keys takes longer than a request may. */
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scenario_host(s, i)->slices = daemon_sizes_default().slices;
     scenario_start(s);
     scenario_write_bulk(s, 1);
     scenario_get(s, 0, "opens the connection");
@@ -28,8 +31,10 @@ static struct scenario_op *download_begin(struct scenario_run *s)
 
 static void compact_all(struct scenario_run *s)
 {
-    int64_t revision = scenario_await(s, scenario_begin_delete(s, 1, "k", "l"))->revision;
-    scenario_compact(s, 1, revision);
+    const struct scenario_response *deleted =
+        scenario_await(s, scenario_begin_delete(s, 1, "k", "l"));
+    scenario_expect(s, deleted->is_ok, "the delete failed: %s", deleted->text);
+    scenario_compact(s, 1, deleted->revision);
 }
 
 static const struct scenario_response *download_resume(struct scenario_run *s,
