@@ -74,7 +74,7 @@ struct client *client_of(uint8_t number)
 
 uint8_t client_number(enum principal principal, enum protocol protocol)
 {
-    return (uint8_t)(protocol * PRINCIPALS + principal);
+    return (uint8_t)((unsigned)protocol * PRINCIPALS + principal);
 }
 
 enum principal client_principal(const struct client *c)
