@@ -8,8 +8,8 @@ enum : uint32_t {
     /* A block is rewritten once it has a new row for this many of its bytes, which is about a 32nd
      * of its rows. In the delta, each of them may cost a leaf. */
     BYTES_PER_NEW_ROW = 1024,
-    /* Rows that trickle in may wait for this many times more, since the delta then costs few
-     * operations per second, and the rewrites most of the bytes. */
+    /* If the rows arrive over several flushes, it takes this many times as many. The delta then
+     * costs few operations per second, and the rewrites most of the bytes. */
     TRICKLE_FACTOR = 2,
     NEW_ROWS_MIN = 4,
     ROW_BYTES = 32,     /* besides the key */
